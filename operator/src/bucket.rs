@@ -21,17 +21,17 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
 };
-use strata_base::{IncarnationId, ShardId};
-use strata_crds::KVObjectStoreSpec;
-use strata_engine::{
-    objects::{Credentials, ErrorClass, ObjectError, Objects, Pending, Request, Response, S3Options},
-    tier::{
-        Answered, CallId, Place,
+use strata_archive::{
+    Answered, CallId, Place,
+    format::{
         documents::{ClusterDocument, Document, Owner},
         layout::{Layout, Name},
-        restore::{Options, PlanError, Planner, PlannerEvent, Selection, Target},
     },
+    restore::{Options, PlanError, Planner, PlannerEvent, Selection, Target},
+    store::{Credentials, ErrorClass, ObjectError, Objects, Pending, Request, Response, S3Options},
 };
+use strata_base::{IncarnationId, ShardId};
+use strata_crds::KVObjectStoreSpec;
 pub use strata_founding::{PlannedRestore, ShardCut};
 use tokio::{
     sync::watch,
@@ -264,7 +264,7 @@ impl Objects for Refusing {
 #[cfg(feature = "s3")]
 fn client(access: &Access, place: &Place) -> impl Objects + use<> {
     use crate::limits::{BUCKET_CONNECT_DEADLINE, BUCKET_DEADLINE};
-    use strata_engine::objects::{S3Objects, S3Settings};
+    use strata_archive::store::{S3Objects, S3Settings};
     S3Objects::new(S3Settings {
         endpoint: place.store.clone(),
         region: access.region.clone(),

@@ -13,11 +13,11 @@ use crate::{
 };
 use kube::ResourceExt;
 use std::{collections::BTreeMap, str::FromStr};
-use strata_crds::{EncryptionKind, ErrorClass, KVObjectStore, KVObjectStoreSpec, Reference};
-use strata_engine::{
-    objects::{Credentials, Encryption, S3Options, Source, WebIdentity},
-    tier::Place,
+use strata_archive::{
+    Place,
+    store::{Credentials, Encryption, S3Options, Source, WebIdentity},
 };
+use strata_crds::{EncryptionKind, ErrorClass, KVObjectStore, KVObjectStoreSpec, Reference};
 
 /// The entry of the credentials' Secret with the session token.
 pub const SESSION_TOKEN: &str = "sessionToken";

@@ -20,9 +20,9 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use strata_archive::{format::documents::Owner, read::lineage::LineageError, restore::PlanError};
 use strata_base::{IncarnationId, ShardId};
 use strata_crds::{BeyondEnd, ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVCluster, KVRestore, RestoreMode, TargetKind};
-use strata_engine::tier::{documents::Owner, lineage::LineageError, restore::PlanError};
 use strata_planner::bootstrap::BucketFact;
 
 /// A class and a sentence.

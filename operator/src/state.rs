@@ -127,11 +127,11 @@ impl OperatorState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use strata_base::{Epoch, Hlc, PeerId, ShardId, SlotRange, StoreId, TableId};
-    use strata_engine::tier::{
+    use strata_archive::{
         Cut,
-        documents::{ClusterDocument, Document, MemberDocument, Origin, ShardDocument},
+        format::documents::{ClusterDocument, Document, MemberDocument, Origin, ShardDocument},
     };
+    use strata_base::{Epoch, Hlc, PeerId, ShardId, SlotRange, StoreId, TableId};
 
     fn state() -> OperatorState {
         let members = vec!["1:00000000000000a1 2:00000000000000b1".to_owned()];

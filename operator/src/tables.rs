@@ -6,9 +6,9 @@ use crate::{
 };
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
+use strata_archive::format::documents::ClusterDocument;
 use strata_base::{FeatureLevel, ShardId, SlotRange, TableId};
 use strata_crds::{DeclaredState, KVLoad, TableSpec};
-use strata_engine::tier::documents::ClusterDocument;
 use strata_node_api::{Catalog, Report, ShardReport, Table, TableState, TablesReport};
 
 /// What the nodes of the present incarnation know of tables, by pod.

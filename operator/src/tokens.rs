@@ -13,7 +13,7 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
 };
-use strata_engine::objects::Source;
+use strata_archive::store::Source;
 
 /// Tokens that are recent or in use, by ServiceAccount and audience.
 #[derive(Default)]

@@ -9,9 +9,9 @@ use crate::{
     tables,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::{Epoch, IncarnationId, PeerId, ShardId, StoreId, TableId};
 use strata_crds::{BootstrapPolicy, KVCluster};
-use strata_engine::tier::documents::{ClusterDocument, Document};
 use strata_node_api::{MemberRole, NodeState as ReportedState, ProblemClass, Report, ShardReport, ShardRole};
 use strata_planner::{
     Location, MemberView, NodeState, NodeView, PlannedShard, Policy, ShardView, View,

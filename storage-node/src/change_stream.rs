@@ -20,8 +20,8 @@ pub use question::{Answer, Log, Question};
 use crate::{agreement::LogEntry, routes::Route};
 use bytes::Bytes;
 use std::collections::VecDeque;
+use strata_archive::read::history::{Found, Query};
 use strata_base::{Hlc, IncarnationId, ShardId, SlotRange};
-use strata_engine::tier::history::{Found, Query};
 use strata_kv::{
     ErrorReply, StreamId,
     change_stream::{Change, NoteKind, changes_of, end_of, hlc_before, hlc_of, read_log_call},

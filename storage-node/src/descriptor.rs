@@ -3,8 +3,8 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use strata_archive::format::documents::Fork;
 use strata_base::{Epoch, Hlc, PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_engine::tier::documents::Fork;
 use strata_kv::{AllCounts, Counts, record::DATABASES};
 use strata_node_api::{Catalog, Member, MemberRole, Recovery, SplitPoint};
 use strata_raft_group::{Configuration, Place, Standing};

@@ -599,7 +599,7 @@ pub const CHECKPOINT_RETRY_MILLIS: u64 = 5_000;
 pub const DIGESTS_MAX: usize = 2;
 
 const _: () = assert!(ENTRY_BYTES_LONGEST as u64 <= strata_raft_group::limits::UNCOMMITTED_BYTES_MAX, "Raft takes every entry");
-const _: () = assert!(ENTRY_BYTES_LONGEST as u64 <= strata_engine::tier::limits::ENTRY_BYTES_MAX, "the archive takes every entry");
+const _: () = assert!(ENTRY_BYTES_LONGEST as u64 <= strata_archive::limits::ENTRY_BYTES_MAX, "the archive takes every entry");
 const _: () = assert!(ENTRY_BYTES_LONGEST + ENVELOPE_BYTES_MAX <= PEER_MESSAGE_BYTES_MAX, "every entry reaches the other members");
 const _: () = assert!(GOSSIP_TICKS < UNHEARD_TICKS, "a node that gossips is heard");
 

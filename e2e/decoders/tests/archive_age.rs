@@ -5,22 +5,22 @@
 
 use bytes::Bytes;
 use std::{collections::VecDeque, io::Write};
-use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, StoreId, TableId};
-use strata_decoders::meter::{Meter, peak_of};
-use strata_engine::{
-    objects::{ObjectError, Range, Request, Response},
-    tier::{
-        Answered, Call, Cut, Entry, Place,
+use strata_archive::{
+    Answered, Call, Cut, Entry, Place,
+    format::{
         documents::{
             Backup, CheckpointDocument, ClusterDocument, Document, FileDocument, LifeDocument, OwnedIncarnation, Owner, ParentReference,
             Retention, ShardDocument,
         },
-        history::{Found, History, Query},
         layout::{Layout, LifeId, Name, ObjectId},
         log_object::{self, LogPlace, Run},
-        restore::{Options, Planner, PlannerEvent, Target},
     },
+    read::history::{Found, History, Query},
+    restore::{Options, Planner, PlannerEvent, Target},
+    store::{ObjectError, Range, Request, Response},
 };
+use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, StoreId, TableId};
+use strata_decoders::meter::{Meter, peak_of};
 use strata_node::limits::CHECKPOINT_LOG_OBJECTS as PERIOD;
 
 #[global_allocator]

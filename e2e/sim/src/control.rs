@@ -10,8 +10,8 @@ use crate::{
 };
 use admin::Admin;
 use operators::{Operators, TICKETS};
+use strata_archive::restore::Plan;
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_engine::tier::restore::Plan;
 use strata_node_api::Answer;
 
 /// The admin and the operators.

@@ -8,17 +8,17 @@
 use super::{node_process::ArchiveSettings, object_store::BUCKET, process::ProcessCluster, wait};
 use crate::{failure::Failure, workload::slot::slot_of};
 use std::{collections::BTreeMap, time::Duration};
-use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, StreamRole, TableId};
-use strata_engine::{
-    objects::ObjectError,
-    tier::{
-        Cut,
+use strata_archive::{
+    Cut,
+    format::{
         documents::{ClusterDocument, Document, MemberDocument, Origin, ParentReference, ShardDocument, TableDocument},
         layout::Layout,
-        restore::{Options, Plan, PlanError, ShardPlan, Target},
-        verify::{Depth, Report as BucketReport},
     },
+    restore::{Options, Plan, PlanError, ShardPlan, Target},
+    store::ObjectError,
+    verify::{Depth, Report as BucketReport},
 };
+use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, StreamRole, TableId};
 use strata_node::{
     config,
     shell::{

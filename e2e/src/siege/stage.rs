@@ -34,7 +34,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use strata_engine::tier::restore::Target;
+use strata_archive::restore::Target;
 use strata_node_api::NodeState;
 
 /// Shards of the one table.

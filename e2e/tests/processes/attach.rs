@@ -2,6 +2,7 @@
 
 use redis::Value;
 use std::{fs, sync::Arc, time::Duration};
+use strata_archive::restore::Target;
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -12,7 +13,6 @@ use strata_e2e::{
     scene::play_archived,
     workload::client::{Door, RedisClient},
 };
-use strata_engine::tier::restore::Target;
 use strata_node_api::SourceNeed;
 
 const SOON: Duration = Duration::from_secs(90);

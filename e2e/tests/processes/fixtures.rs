@@ -18,6 +18,7 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
+use strata_archive::{format::layout::Layout, restore::Target};
 use strata_base::{FeatureLevel, ShardId};
 use strata_e2e::{
     failure::Failure,
@@ -31,10 +32,7 @@ use strata_e2e::{
     say::say,
     scene::{Ground, Scene, play_archived},
 };
-use strata_engine::{
-    identity::Identity,
-    tier::{layout::Layout, restore::Target},
-};
+use strata_engine::identity::Identity;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 

@@ -9,6 +9,10 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+use strata_archive::{
+    format::layout::{FileKind, Layout},
+    restore::Target,
+};
 use strata_e2e::{
     failure::Failure,
     harness::{archive::Restoring, child::Ward, node_process::built, ports::Ports, process::Options, redis_server::RedisServer, wait},
@@ -19,10 +23,6 @@ use strata_e2e::{
         Size,
         client::{Door, RedisClient},
     },
-};
-use strata_engine::tier::{
-    layout::{FileKind, Layout},
-    restore::Target,
 };
 use strata_node_api::RestoreState;
 
@@ -301,11 +301,11 @@ async fn kill_build(scene: &Scene, ground: &Ground, files: &[PathBuf], until: &s
     Failure::unless(plan.as_ref().is_err_and(|error| error.class() == "NoCluster"), || format!("a build was killed, and left {plan:?}"))
 }
 
-async fn a_damaged_file_is_named(scene: &Scene, ground: &Ground, plan: &strata_engine::tier::restore::Plan) -> Result<(), Failure> {
+async fn a_damaged_file_is_named(scene: &Scene, ground: &Ground, plan: &strata_archive::restore::Plan) -> Result<(), Failure> {
     let (at, document) = plan.shards[0].base.clone().ok_or_else(|| Failure::broken("the plan has no checkpoint"))?;
     let file =
         document.files.iter().find(|file| file.kind() == FileKind::Sst).ok_or_else(|| Failure::broken("a shard has no table file"))?;
-    let key = at.path.key(strata_engine::tier::layout::Name::File(at.incarnation, file.object, file.kind()));
+    let key = at.path.key(strata_archive::format::layout::Name::File(at.incarnation, file.object, file.kind()));
     ground.store.damage(&key)?;
     scene.cluster.begin_restore_from(layout(), Target::Latest).await?;
     let why = scene.cluster.until_fetched().await.expect_err("an object is damaged").to_string();

@@ -1,15 +1,15 @@
 //! Cluster documents forget the stores that were replaced, and restores still find their log.
 
 use std::time::Duration;
+use strata_archive::{
+    format::documents::{ClusterDocument, Document},
+    restore::Target,
+};
 use strata_e2e::{
     failure::Failure,
     harness::{process::Options, wait},
     scene::{Ground, Scene, play_archived},
     workload::client::Door,
-};
-use strata_engine::tier::{
-    documents::{ClusterDocument, Document},
-    restore::Target,
 };
 
 const DEADLINE: Duration = Duration::from_secs(60);

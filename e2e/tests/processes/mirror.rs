@@ -11,6 +11,7 @@ use std::{
     cell::Cell,
     time::{Duration, Instant},
 };
+use strata_archive::{format::layout::Layout, restore::Target};
 use strata_base::StreamRole::{self, Primary, Standby, Successor};
 use strata_e2e::{
     failure::Failure,
@@ -26,7 +27,6 @@ use strata_e2e::{
     say::say,
     scene::play_archived,
 };
-use strata_engine::tier::{layout::Layout, restore::Target};
 use strata_node_api::StreamReport;
 
 const DEADLINE: Duration = Duration::from_secs(60);

@@ -1,6 +1,7 @@
 //! Two of three stores are lost for good, and the third goes on.
 
 use std::{sync::Arc, time::Duration};
+use strata_archive::restore::Target;
 use strata_base::FeatureLevel;
 use strata_e2e::{
     failure::Failure,
@@ -8,7 +9,6 @@ use strata_e2e::{
     scene::{Scene, play_archived},
     workload::{Size, client::Door, log_of_acks::Acks},
 };
-use strata_engine::tier::restore::Target;
 use strata_node_api::{Answer, OrderKind};
 
 #[test]

@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
+use strata_archive::restore::Target;
 use strata_base::ShardId;
 use strata_e2e::{
     failure::Failure,
@@ -18,7 +19,6 @@ use strata_e2e::{
     scene::{play, play_archived},
     workload::Size,
 };
-use strata_engine::tier::restore::Target;
 use strata_node_api::{Integrity, OrderKind};
 
 const KEYS: u64 = 1_500;

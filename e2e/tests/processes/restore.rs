@@ -2,6 +2,7 @@
 
 use redis::Value;
 use std::time::Duration;
+use strata_archive::{format::layout::FileKind, restore::Target};
 use strata_e2e::{
     failure::Failure,
     harness::{archive::unix_millis, process::Options, s3_proxy::Mode, wait},
@@ -12,7 +13,6 @@ use strata_e2e::{
         client::{Door, RedisClient},
     },
 };
-use strata_engine::tier::{layout::FileKind, restore::Target};
 use strata_node_api::RestoreState;
 
 /// How long something that is about to happen may take.
@@ -150,7 +150,7 @@ fn a_damaged_object_fails_the_restore_by_name_and_shows_nothing() -> Result<(), 
         let (at, document) = plan.shards[0].base.clone().ok_or_else(|| Failure::broken("the plan has no checkpoint"))?;
         let file = document.files.iter().find(|file| file.kind() == FileKind::Sst);
         let file = file.ok_or_else(|| Failure::broken("a checkpoint of a written shard has no table file"))?;
-        let name = strata_engine::tier::layout::Name::File(at.incarnation, file.object, file.kind());
+        let name = strata_archive::format::layout::Name::File(at.incarnation, file.object, file.kind());
         let key = at.path.key(name);
         ground.store.damage(&key)?;
         let restoring = scene.cluster.begin_restore(Target::Latest).await?;

@@ -2,6 +2,7 @@
 
 use futures_util::future::try_join_all;
 use std::{cell::Cell, time::Duration};
+use strata_archive::restore::Target;
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -12,7 +13,6 @@ use strata_e2e::{
     say::say,
     scene::{play, play_archived},
 };
-use strata_engine::tier::restore::Target;
 
 const CLIENTS: usize = 64;
 

@@ -3,6 +3,7 @@
 use crate::bulk;
 use redis::{Value, cmd};
 use std::{cell::Cell, collections::BTreeSet, sync::Arc, time::Duration};
+use strata_archive::restore::Target;
 use strata_base::SlotRange;
 use strata_e2e::{
     failure::Failure,
@@ -15,7 +16,6 @@ use strata_e2e::{
         slot::key_within,
     },
 };
-use strata_engine::tier::restore::Target;
 
 #[test]
 fn shards_split_under_load_and_are_restored() -> Result<(), Failure> {

@@ -2,6 +2,7 @@
 
 use redis::Value;
 use std::time::{Duration, Instant};
+use strata_archive::restore::Target;
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -19,7 +20,6 @@ use strata_e2e::{
         client::{Door, RedisClient},
     },
 };
-use strata_engine::tier::restore::Target;
 use strata_node_api::{OrderKind, RecordedBackup};
 
 /// How long values may take to move.

@@ -2,6 +2,7 @@
 
 use crate::scripts::ask;
 use std::{path::Path, sync::Arc, time::Duration};
+use strata_archive::restore::Target;
 use strata_base::FeatureLevel;
 use strata_e2e::{
     failure::Failure,
@@ -15,7 +16,7 @@ use strata_e2e::{
     scene::{Scene, play_archived},
     workload::{Load, Size, patient::PatientClients},
 };
-use strata_engine::{identity::Identity, tier::restore::Target};
+use strata_engine::identity::Identity;
 use strata_node_api::{Catalog, OrderKind};
 
 const DEADLINE: Duration = Duration::from_secs(30);

@@ -1,16 +1,16 @@
 //! What people do with volumes and stores: an older snapshot of all volumes comes back, and a cluster is pointed at a store without its archive.
 
 use std::time::Duration;
+use strata_archive::{
+    format::documents::{Document, Owner},
+    restore::Target,
+};
 use strata_base::IncarnationId;
 use strata_e2e::{
     failure::Failure,
     harness::{folder::copy, process::Options, s3_proxy::Mode, wait},
     scene::{Scene, play_archived},
     workload::client::{Door, RedisClient},
-};
-use strata_engine::tier::{
-    documents::{Document, Owner},
-    restore::Target,
 };
 
 /// How long it may take until all nodes know what is wrong with the archive.

@@ -34,8 +34,8 @@ pub const ABSENCES: &[Absence] = &[
     Absence {
         words: &["aws_config", "aws_sdk_s3", "aws_sdk_sts"],
         within: "",
-        except: &["storage-node/engine/src/objects"],
-        instead: "the Objects port; only the engine's objects module names the S3 client",
+        except: &["storage-node/archive/src/store"],
+        instead: "the Objects port; only the archive's store module names the S3 client",
     },
     // Every call of kube's `Api` that writes takes one of these; reads take `ListParams`, `GetParams` or nothing.
     Absence {

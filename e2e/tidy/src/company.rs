@@ -72,7 +72,7 @@ pub fn dependency_page(manifest: &str, page: &str) -> Vec<Finding> {
 }
 
 /// Where the object tier lists what can go wrong with a store.
-pub const STORE_CLASSES: &str = "storage-node/engine/src/objects/error.rs";
+pub const STORE_CLASSES: &str = "storage-node/archive/src/store/error.rs";
 /// Where the Kubernetes types list what a condition can say, the failures of a store among it.
 pub const SHOWN_CLASSES: &str = "crds/src/condition.rs";
 

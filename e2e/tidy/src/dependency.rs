@@ -8,13 +8,22 @@ use crate::Finding;
 
 /// The one crate that leaves may share.
 const SHARED: &str = "strata-base";
-/// Rooms that only one leaf uses, and that know nothing of it.
-const OWN: &[(&str, &str)] = &[("strata-kv", "strata-lua")];
+/// The leaves that use another leaf, which knows nothing of them.
+const OWN: &[(&str, &str)] = &[("strata-kv", "strata-lua"), ("strata-engine", "strata-archive")];
 /// What tests of any room may use, and no library.
 const FOR_TESTS: &str = "strata-golden";
 /// Rooms that know nothing of each other.
-const LEAVES: &[&str] =
-    &["strata-base", "strata-crds", "strata-engine", "strata-kv", "strata-lua", "strata-node-api", "strata-planner", "strata-raft-group"];
+const LEAVES: &[&str] = &[
+    "strata-archive",
+    "strata-base",
+    "strata-crds",
+    "strata-engine",
+    "strata-kv",
+    "strata-lua",
+    "strata-node-api",
+    "strata-planner",
+    "strata-raft-group",
+];
 /// Rooms that do I/O, and know nothing of each other.
 const SHELLS: &[&str] = &["strata-node", "strata-operator"];
 /// Rooms without clock, runtime, disk or network, all the way down.
@@ -28,7 +37,7 @@ const RESERVED: &[(&str, &[&str])] = &[
     ("raft", &["strata-raft-group"]),
     ("rust-rocksdb", &["strata-engine"]),
     ("raft-engine", &["strata-engine"]),
-    ("aws-sdk-s3", &["strata-engine"]),
+    ("aws-sdk-s3", &["strata-archive"]),
     ("kube", &["strata-bench", "strata-crds", "strata-e2e", "strata-operator", "strata-sim"]),
     ("k8s-openapi", &["strata-bench", "strata-crds", "strata-e2e", "strata-operator", "strata-sim"]),
 ];

@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn the_shard_loop_may_read_the_state_of_the_archive_and_not_name_the_archiver() {
         let count = |text| banned_imports(&File::new("storage-node/src/host/shard/raft/apply.rs", text), NODE).len();
-        assert_eq!(count("use crate::host::archive_state::ArchiveState;\nuse strata_engine::tier::archive::Position;\n"), 0);
+        assert_eq!(count("use crate::host::archive_state::ArchiveState;\nuse strata_archive::write::log::Position;\n"), 0);
         assert_eq!(count("use crate::{\n    host::{archive::Archiver, Effect},\n    limits,\n};\n"), 1);
         assert_eq!(count("fn f() { crate::shell::now(); }\n"), 1);
     }

@@ -71,8 +71,10 @@ fn imports_of_the_node_run_one_way() {
 }
 
 #[test]
-fn folders_and_types_of_the_node_have_few_files() {
-    check(sprawl::sprawling(REPOSITORY.rust().filter(|file| file.path.starts_with("storage-node/src/"))));
+fn folders_and_types_of_the_node_and_the_archive_have_few_files() {
+    for folder in ["storage-node/src/", "storage-node/archive/src/"] {
+        check(sprawl::sprawling(REPOSITORY.rust().filter(|file| file.path.starts_with(folder))));
+    }
 }
 
 #[test]

@@ -25,9 +25,9 @@ use crate::{
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
+use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::{Epoch, ShardId};
 use strata_crds::{BackupCheckpoint, ErrorClass, JobPhase, KVBackup, KVBackupStatus, time_of_millis};
-use strata_engine::tier::documents::{ClusterDocument, Document};
 use strata_node_api::{ObjectProblem, Order, OrderKind, ShardReport, ShardRole};
 
 /// While one is under way.

@@ -18,8 +18,8 @@ use crate::{
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
+use strata_archive::store::{ErrorClass as Class, ObjectError, Objects, Request, Response};
 use strata_crds::{ErrorClass, KVObjectStore, KVObjectStoreStatus, Problem};
-use strata_engine::objects::{ErrorClass as Class, ObjectError, Objects, Request, Response};
 
 /// One pass over one KVObjectStore.
 pub async fn reconcile(object: Arc<KVObjectStore>, context: Arc<Context>) -> Result<Action, Error> {

@@ -7,8 +7,7 @@ use crate::{
     act,
     bucket::{self, Inquiry, PlannedRestore},
     context::{Context, within_deadline},
-    decide::gaps,
-    decide::needs_its_source,
+    decide::{gaps, needs_its_source},
     error::Error,
     observation::{RestoreFact, StoreFact},
     observe,
@@ -19,11 +18,11 @@ use crate::{
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
+use strata_archive::{read::lineage::LineageError, restore::PlanError};
 use strata_crds::{
     ClusterPhase, ErrorClass, JobPhase, KVCluster, KVClusterStatus, KVRestore, KVRestoreStatus, RestoreMode, RestorePlan, SourceDependency,
     time_of_millis,
 };
-use strata_engine::tier::{lineage::LineageError, restore::PlanError};
 
 /// While one is under way, or its cluster needs the source.
 const SOON: Duration = Duration::from_secs(2);

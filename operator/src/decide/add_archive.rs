@@ -22,12 +22,12 @@ use crate::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeSet;
+use strata_archive::format::documents::{ClusterDocument, Document, Lifetime, TableDocument};
 use strata_base::{
     Epoch, SLOT_COUNT, ShardId, TableId,
     planted::{Mistake, planted},
 };
 use strata_crds::{AddingArchive, ErrorClass, time_of_millis};
-use strata_engine::tier::documents::{ClusterDocument, Document, Lifetime, TableDocument};
 use strata_founding::{Beginning, first_document};
 use strata_node_api::{OrderKind, ShardReport, ShardRole, Table, TableState};
 use strata_planner::{PlannedShard, ShardView};

@@ -12,9 +12,9 @@ use crate::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeSet;
+use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::{Epoch, ShardId};
 use strata_crds::{AddingArchive, ErrorClass, RecoveryStatus, time_of_millis};
-use strata_engine::tier::documents::{ClusterDocument, Document};
 use strata_node_api::{ArchiveClaim, ClaimState, OrderKind, Report, ShardArchive, ShardRole, Table, TableState};
 
 /// What the first document of the incarnation says, and what else was decided when it began.

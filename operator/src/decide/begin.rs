@@ -13,9 +13,9 @@ use crate::{
     tables, view,
 };
 use std::collections::{BTreeMap, BTreeSet};
+use strata_archive::format::documents::{Document, ParentReference, TableDocument};
 use strata_base::{FeatureLevel, IncarnationId, SlotRange};
 use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, KVObjectStoreSpec, Slots};
-use strata_engine::tier::documents::{Document, ParentReference, TableDocument};
 use strata_founding::{Beginning, STANDALONE, first_document, gaps};
 use strata_node_api::{NodeState, Report};
 use strata_planner::{

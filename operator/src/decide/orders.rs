@@ -7,8 +7,8 @@ use crate::{
     observation::Observation,
     places::{Place, places},
 };
+use strata_archive::format::documents::ClusterDocument;
 use strata_base::{Epoch, StoreId};
-use strata_engine::tier::documents::ClusterDocument;
 use strata_founding::orders::create_shard;
 use strata_node_api::{Member, MemberChange, MemberRole, NodeAddress, NodeState, Order, OrderKind};
 use strata_planner::{Action, Plan};

@@ -10,9 +10,9 @@ use crate::{
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::SignedDuration};
 use std::collections::BTreeSet;
+use strata_archive::format::documents::ParentReference;
 use strata_base::{Epoch, StoreId};
 use strata_crds::{ClusterPhase, ErrorClass, Problem, RestoreProgress};
-use strata_engine::tier::documents::ParentReference;
 use strata_node_api::{OrderKind, Report, RestoreOrder, RestoreReport, RestoreState};
 use strata_planner::PlannedShard;
 

@@ -10,9 +10,9 @@
 
 use crate::observation::Observation;
 use std::collections::BTreeMap;
+use strata_archive::format::documents::{ClusterDocument, TableDocument};
 use strata_base::{FeatureLevel, StreamRole};
 use strata_crds::{DEFAULT_TABLE, Role, StreamSpec};
-use strata_engine::tier::documents::{ClusterDocument, TableDocument};
 use strata_node_api::STREAMS_SETTING;
 
 /// The role that a table is to have, given its present one. None without a change stream.

@@ -11,8 +11,8 @@ use crate::{
 };
 use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
+use strata_archive::store::WebIdentity;
 use strata_crds::{ErrorClass, KVCluster, KVObjectStore, KVObjectStoreSpec, Reference};
-use strata_engine::objects::WebIdentity;
 
 type Stores = (BTreeMap<String, StoreFact>, BTreeMap<String, Access>);
 

@@ -2,16 +2,16 @@
 
 use bytes::Bytes;
 use std::sync::Arc;
-use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, StoreId, TableId};
-use strata_engine::{
-    objects::{MemoryObjects, Objects},
-    tier::{
-        Cut, Entry, Place,
+use strata_archive::{
+    Cut, Entry, Place,
+    format::{
         documents::{ClusterDocument, Document, LifeDocument, OwnedIncarnation, Owner, ShardDocument},
         layout::{Layout, LifeId, Name},
         log_object::{self, LogPlace, Run},
     },
+    store::{MemoryObjects, Objects},
 };
+use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, StoreId, TableId};
 use strata_operator::bucket::{Ask, Finding, Inquiry, Moment, Question, document, survey};
 use tokio::sync::watch;
 

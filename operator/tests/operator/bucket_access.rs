@@ -1,7 +1,7 @@
 //! Whose identity is used for a bucket, and what nodes get of it.
 
+use strata_archive::{Place, store::Request};
 use strata_crds::{ErrorClass, KVCluster, KVObjectStoreSpec};
-use strata_engine::{objects::Request, tier::Place};
 use strata_golden::{compare, expect_all};
 use strata_operator::{
     bucket::{self, Access},

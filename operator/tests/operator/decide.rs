@@ -64,9 +64,9 @@ use std::{
     fmt::Write,
     sync::Arc,
 };
+use strata_archive::store::{ErrorClass, MemoryObjects, ObjectError};
 use strata_base::{Epoch, PeerId, ShardId, StoreId};
 use strata_crds::{BootstrapPolicy, KVCluster, KVClusterStatus, Reference, Slots};
-use strata_engine::objects::{ErrorClass, MemoryObjects, ObjectError};
 use strata_node_api::{
     ArchiveReport, ClaimState, DiskReport, Member, NodeState, ObjectProblem, Order, OrderKind, Report, RestoreReport, RestoreState,
     ShardArchive, SourceNeed, Trust,

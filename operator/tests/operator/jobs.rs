@@ -3,12 +3,12 @@
 use crate::{bucket::put_cluster, decide::seen_after};
 use k8s_openapi::jiff::Timestamp;
 use std::sync::Arc;
+use strata_archive::store::{self, MemoryObjects, ObjectError};
 use strata_base::{Hlc, ShardId};
 use strata_crds::{
     BackupCheckpoint, ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVObjectStore, KVRestore, KVRestoreStatus, Period, RecoveryStatus,
     time_of_millis,
 };
-use strata_engine::objects::{self, MemoryObjects, ObjectError};
 use strata_node_api::{ArchiveReport, CheckpointReport, ClaimState, ObjectProblem, OrderKind, RecordedBackup, ShardOrigin, ShardRole};
 use strata_operator::{
     bucket::Inquiry,
@@ -279,7 +279,7 @@ fn a_backup_with_a_gap_in_its_log_is_restored_only_on_request() {
 #[test]
 fn a_restore_waits_for_a_bucket_that_fails_and_says_the_class() {
     let (fact, _) = asked("Plan", "{type: Latest}", "");
-    let error = ObjectError::new(objects::ErrorClass::Dns, "no such host");
+    let error = ObjectError::new(store::ErrorClass::Dns, "no such host");
     let status = restore::decide(at(1), &fact, &StoreFact::default(), Some(&Inquiry::Reading(Some(error))), None);
     assert_eq!((status.phase, status.problem.map(|problem| problem.class)), (JobPhase::Waiting, Some(ErrorClass::Dns)));
 }
@@ -415,7 +415,7 @@ fn a_backup_holds_the_floor_until_it_is_recorded_and_is_released_only_if_it_was_
 
 #[test]
 fn a_probe_writes_nothing_to_a_bucket_that_does_not_exist() {
-    use strata_engine::objects::{ErrorClass, ObjectError, Objects, Pending, Request};
+    use strata_archive::store::{ErrorClass, ObjectError, Objects, Pending, Request};
     /// As SeaweedFS, which creates a bucket at its first PUT.
     struct CreatedByPut(MemoryObjects);
     impl Objects for CreatedByPut {

@@ -7,15 +7,15 @@ use crate::{
     tables::{pass, request, status as load_status},
 };
 use std::sync::Arc;
-use strata_base::{FeatureLevel, IncarnationId, StreamRole, TableId};
-use strata_crds::{ClusterPhase, CurrentRole, ErrorClass, JobPhase, KVClusterStatus, Role};
-use strata_engine::{
-    objects::MemoryObjects,
-    tier::{
+use strata_archive::{
+    format::{
         documents::{ClusterDocument, Document, TableDocument},
         layout::{Layout, Name},
     },
+    store::MemoryObjects,
 };
+use strata_base::{FeatureLevel, IncarnationId, StreamRole, TableId};
+use strata_crds::{ClusterPhase, CurrentRole, ErrorClass, JobPhase, KVClusterStatus, Role};
 use strata_node_api::{ArchivePlace, Load, MirrorReport, OrderKind, STREAMS_SETTING, ShardRole, StreamReport, Table, TableState};
 use strata_operator::{
     access::{self, Secrets},

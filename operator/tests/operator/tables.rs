@@ -5,9 +5,9 @@ use crate::{
     jobs::{serving, yaml},
 };
 use std::sync::Arc;
+use strata_archive::{format::documents::Owner, store::MemoryObjects};
 use strata_base::FeatureLevel;
 use strata_crds::{ClusterPhase, DeclaredState, ErrorClass, JobPhase, KVLoad, KVLoadStatus, TablePhase};
-use strata_engine::{objects::MemoryObjects, tier::documents::Owner};
 use strata_node_api::{Catalog, Heard, OrderKind, Report, ShardReport, ShardRole, TableState};
 use strata_operator::{
     bucket::Inquiry,

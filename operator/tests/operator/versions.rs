@@ -3,9 +3,9 @@
 use crate::{decide::seen_after, jobs::serving, tables::pass};
 use kube::ResourceExt;
 use std::sync::Arc;
+use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::FeatureLevel;
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_engine::tier::documents::{ClusterDocument, Document};
 use strata_node_api::{NodeState, OrderKind, Report};
 use strata_operator::{
     bucket::Inquiry,

@@ -1,16 +1,16 @@
-//! What survives a process: tablets, the log store, the store's identity, and the object tier.
+//! What survives a process: tablets, the log store, and the store's identity.
 //!
 //! ```text
 //!            ┌── tablet (RocksDB, one per replica) ── flush ──► files ── checkpoint ──┐
-//!  host ─────┤                                                                        ├──► tier ──► objects (S3)
+//!  host ─────┤                                                                        ├──► strata-archive
 //!            └── log (raft-engine, one per node) ──── fsync ──► files                 │
 //!                                        committed entries ───────────────────────────┘
 //! ```
 //!
-//! Every port has a version in memory with the crash behaviour of the real one, so that a simulator runs without RocksDB and S3: those sit
-//! behind the features `disk` and `s3`.
+//! Every port has a version in memory with the crash behaviour of the real one, so that a simulator runs without RocksDB: that sits
+//! behind the feature `disk`.
 //!
-//! - Only `tablet::rocks` names RocksDB, only `log::raft_engine` names raft-engine, only `objects::s3` names the S3 client.
+//! - Only `tablet::rocks` names RocksDB, and only `log::raft_engine` names raft-engine.
 //! - A write to a tablet is not durable until a flush; a write to the log is durable when it says so. After a failed write of the log the
 //!   process must stop.
 //! - No Redis semantics here, and no Raft: keys, values, entries and records are bytes.
@@ -32,10 +32,8 @@ mod error;
 mod fields;
 pub mod identity;
 pub mod log;
-pub mod objects;
 pub mod small_file;
 pub mod tablet;
-pub mod tier;
 #[cfg(all(test, feature = "disk"))]
 mod traces;
 

@@ -5,13 +5,14 @@
 //! together, made of it; it may have flushed by itself, between any two batches. It says itself how far that is: the host writes the applied
 //! index into the same batch.
 
-use crate::{EngineError, tier::documents::AttachmentDocument};
+use crate::EngineError;
 use bytes::Bytes;
 use std::{
     ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
 };
+use strata_archive::format::documents::AttachmentDocument;
 use strata_base::ShardId;
 
 mod attachment;
@@ -34,11 +35,7 @@ pub use read_set::{ReadSet, Recorder};
 #[cfg(feature = "disk")]
 pub use rocks::{DiskSpace, LiveFile, LiveTablet, ReadFile, RocksSettings, RocksTabletStore, SortedWriter, TabletRemains};
 
-/// Whether a file of a tablet stays as it was written, for as long as it is there, and its name is not used again: a table file or a blob file. The others are
-/// short, and rewritten whenever the tablet opens.
-pub fn is_immutable(name: &str) -> bool {
-    name.ends_with(".sst") || name.ends_with(".blob")
-}
+pub use strata_archive::format::is_immutable;
 
 /// A column family of a tablet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -9,8 +9,8 @@
 
 use crate::{Beginning, Founding, Moment, PlannedRestore, Role, STANDALONE};
 use std::collections::{BTreeMap, BTreeSet};
+use strata_archive::{Place, format::documents::Owner, read::lineage::LineageError, restore::PlanError};
 use strata_base::{StoreId, rfc3339};
-use strata_engine::tier::{Place, documents::Owner, lineage::LineageError, restore::PlanError};
 use strata_node_api::ArchivePlace;
 use strata_planner::bootstrap::{self, Bootstrap, BootstrapPolicy, BootstrapRefusal, BootstrapView, BucketFact, StoreFact};
 

@@ -1,11 +1,11 @@
 //! `cluster/0.json`: the document that makes an incarnation exist.
 
 use crate::{PlannedRestore, ShardCut};
-use strata_base::{Epoch, Hlc, IncarnationId, PeerId, StoreId};
-use strata_engine::tier::{
+use strata_archive::{
     Cut,
-    documents::{ClusterDocument, MemberDocument, Origin, ParentReference, ShardDocument, TableDocument},
+    format::documents::{ClusterDocument, MemberDocument, Origin, ParentReference, ShardDocument, TableDocument},
 };
+use strata_base::{Epoch, Hlc, IncarnationId, PeerId, StoreId};
 use strata_planner::PlannedShard;
 
 /// Where the log of a shard that begins empty begins: behind this entry, as the Raft groups of nodes have it.

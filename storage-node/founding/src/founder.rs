@@ -12,11 +12,11 @@ use crate::{
     record::{lone_shard, lone_slots},
 };
 use std::collections::{BTreeMap, VecDeque};
-use strata_base::{IncarnationId, ShardId, SlotRange, TableId};
-use strata_engine::tier::{
-    documents::Document,
+use strata_archive::{
+    format::documents::Document,
     limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED},
 };
+use strata_base::{IncarnationId, ShardId, SlotRange, TableId};
 use strata_node_api::{
     ArchiveClaim, ArchiveReport, ClaimState, NodeAddress, ObjectProblem, OrderKind, ProblemClass, Report, RestoreState, ShardReport,
     ShardRole,

@@ -1,7 +1,7 @@
 //! The orders that follow from a first document.
 
+use strata_archive::format::documents::{ClusterDocument, ParentReference, ShardDocument};
 use strata_base::{PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_engine::tier::documents::{ClusterDocument, ParentReference, ShardDocument};
 use strata_node_api::{ArchivePlace, Member, MemberRole, OrderKind, RestoreOrder, RestoreShard, ShardOrigin};
 
 /// What a shard continues.

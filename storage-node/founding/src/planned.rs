@@ -1,13 +1,15 @@
 //! What a restore takes: the engine's plan without its files and log objects.
 
-use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId};
-use strata_engine::tier::{
+use strata_archive::{
     Cut,
-    documents::{ParentReference, TableDocument},
-    lineage::{self, LineageError},
+    format::documents::{ParentReference, TableDocument},
+    read::{
+        lineage::{self, LineageError},
+        survey::Survey,
+    },
     restore::{Outline, Plan, ShardPlan},
-    survey::Survey,
 };
+use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId};
 
 /// What a restore takes.
 #[derive(Clone, Debug, PartialEq)]

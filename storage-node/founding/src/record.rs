@@ -3,12 +3,12 @@
 use crate::{Beginning, STANDALONE, Wish, first_document};
 use serde::{Deserialize, Serialize};
 use std::fmt;
-use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId, rfc3339};
-use strata_engine::tier::{
+use strata_archive::{
     Place,
-    documents::{ClusterDocument, Document},
+    format::documents::{ClusterDocument, Document},
     restore::Target,
 };
+use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId, rfc3339};
 use strata_node_api::ArchivePlace;
 use strata_planner::PlannedShard;
 

@@ -10,17 +10,17 @@
 use crate::LoadError;
 use bytes::Bytes;
 use std::{collections::VecDeque, fs::File, io, os::unix::fs::FileExt, path::Path, time::Duration};
-use strata_base::IncarnationId;
-use strata_engine::{
-    objects::{ErrorClass, ObjectError, Request, Response},
-    tier::{
-        Call, CallId, Place,
-        checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest},
+use strata_archive::{
+    Call, CallId, Place,
+    format::{
         documents::{ClusterDocument, Document, OwnedIncarnation, Owner},
         layout::{Layout, Name},
-        restore::{Options, Plan, Target},
     },
+    restore::{Options, Plan, Target},
+    store::{ErrorClass, ObjectError, Request, Response},
+    write::checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest},
 };
+use strata_base::IncarnationId;
 use strata_node::shell::{
     runtime::clock::SystemClock,
     s3::{inspect::BucketReader, object_stores::ObjectStores},

@@ -16,7 +16,7 @@ use std::{
     io::{self, Read},
     sync::Arc,
 };
-use strata_engine::objects::{ErrorClass, Listed, ObjectError, Range, Request, Response};
+use strata_archive::store::{ErrorClass, Listed, ObjectError, Range, Request, Response};
 use tokio::{runtime::Handle, task::JoinSet};
 
 /// Size of one read, in bytes.

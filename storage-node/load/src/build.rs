@@ -30,17 +30,17 @@ use std::{
     sync::atomic::{AtomicU16, Ordering},
     thread::{Builder, available_parallelism},
 };
-use strata_base::{Epoch, FeatureLevel, IncarnationId, ShardId, SlotRange, TableId};
-use strata_engine::{
-    tablet::{RocksSettings, RocksTabletStore},
-    tier::{
-        Cut,
-        checkpoint::CheckpointRequest,
+use strata_archive::{
+    Cut,
+    format::{
         documents::{ClusterDocument, ShardDocument, TableDocument},
         layout::Layout,
-        limits::PART_BYTES,
     },
+    limits::PART_BYTES,
+    write::checkpoint::CheckpointRequest,
 };
+use strata_base::{Epoch, FeatureLevel, IncarnationId, ShardId, SlotRange, TableId};
+use strata_engine::tablet::{RocksSettings, RocksTabletStore};
 use strata_kv::record::{self, Keyspace};
 use strata_node::{
     cli::{

@@ -2,7 +2,8 @@
 
 use crate::row::InputError;
 use std::io;
-use strata_engine::{EngineError, objects::ObjectError};
+use strata_archive::store::ObjectError;
+use strata_engine::EngineError;
 
 /// Why there is no archive.
 #[derive(Debug, thiserror::Error)]

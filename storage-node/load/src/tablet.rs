@@ -14,11 +14,9 @@ use std::{
     path::Path,
     sync::Arc,
 };
+use strata_archive::write::checkpoint::LocalFile;
 use strata_base::{FeatureLevel, Hlc, ShardId, SlotRange};
-use strata_engine::{
-    tablet::{RocksTabletStore, Tablet, TabletChange, TabletFamily},
-    tier::checkpoint::LocalFile,
-};
+use strata_engine::tablet::{RocksTabletStore, Tablet, TabletChange, TabletFamily};
 use strata_kv::{AllCounts, record};
 use strata_node::descriptor::{APPLIED_KEY, Applied};
 use strata_raft_group::Start;

@@ -7,15 +7,17 @@
 use crate::agreement::LogEntry;
 use bytes::Bytes;
 use std::ops::ControlFlow;
+use strata_archive::{
+    format::{
+        layout::{Name, ObjectId},
+        segment::SegmentWriter,
+    },
+    verify::{RowDecoder, SegmentRow},
+};
 use strata_base::{IncarnationId, ShardId};
 use strata_engine::{
     EngineError,
     tablet::{Tablet, TabletFamily},
-    tier::{
-        layout::{Name, ObjectId},
-        segment::SegmentWriter,
-        verify::{RowDecoder, SegmentRow},
-    },
 };
 use strata_kv::{Effect, Family, record, tiering::Segment};
 

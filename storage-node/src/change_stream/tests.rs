@@ -102,7 +102,7 @@ fn large_runs_of_the_bucket_come_in_order_and_few_at_a_time() {
             };
             let Some(asked) = cursor.on_answer(ask.shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes") else { continue };
             let millis = 100 - ask.shard.0;
-            let entry = strata_engine::tier::Entry { index: 1, term: 1, hlc: Hlc::from_millis(millis), payload: flush(ask.slots, millis) };
+            let entry = strata_archive::Entry { index: 1, term: 1, hlc: Hlc::from_millis(millis), payload: flush(ask.slots, millis) };
             cursor.on_history(&asked, Found::Entries(1, vec![entry])).expect("it decodes");
             assert!(cursor.lanes.iter().map(|lane| lane.changes.len()).sum::<usize>() <= 3);
         }

@@ -14,16 +14,16 @@ use bytes::Bytes;
 use clap::Args;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use std::{collections::BTreeMap, io::Write, process::ExitCode, time::Duration};
-use strata_base::IncarnationId;
-use strata_engine::{
-    objects::{ErrorClass, Listed, ObjectError, Request, Response},
-    tier::{
-        Answered, Call, CallId,
+use strata_archive::{
+    Answered, Call, CallId,
+    format::{
         documents::{Document, Owner},
         layout::{Layout, Name},
-        limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED},
     },
+    limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED},
+    store::{ErrorClass, Listed, ObjectError, Request, Response},
 };
+use strata_base::IncarnationId;
 
 /// How long a path must stand still: as long as before another cluster may take it over.
 const WATCH: Duration = Duration::from_millis(BEAT_PERIOD_MS * BEAT_PERIODS_WATCHED);

@@ -51,11 +51,9 @@ use std::{
     pin::pin,
     sync::{Arc, Mutex},
 };
+use strata_archive::{Place, format::layout::Layout, limits::PART_BYTES, write::log::WhenFull};
 use strata_base::StoreId;
-use strata_engine::{
-    tablet::RocksTabletStore,
-    tier::{Place, archive::WhenFull, layout::Layout, limits::PART_BYTES},
-};
+use strata_engine::tablet::RocksTabletStore;
 use strata_kv::{session::Port, settings::Settings, statistics::Statistics};
 use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces};
 use tokio::{

@@ -15,15 +15,13 @@ use crate::{
 use clap::Args;
 use serde_json::{Value, json};
 use std::{fmt::Write as _, io::Write, process::ExitCode};
-use strata_base::rfc3339;
-use strata_engine::{
-    objects::ObjectError,
-    tier::{
-        Place,
-        layout::Layout,
-        verify::{BackupRestorable, Depth, Report, Restorable, Verifier},
-    },
+use strata_archive::{
+    Place,
+    format::layout::Layout,
+    store::ObjectError,
+    verify::{BackupRestorable, Depth, Report, Restorable, Verifier},
 };
+use strata_base::rfc3339;
 
 /// Looks at the verification, 50 ms each, between two lines about its progress.
 const LOOKS_PER_LINE: u64 = 40;
@@ -199,7 +197,7 @@ fn as_json(report: &Report, settings: &config::Archive, is_quick: bool) -> Value
         match &one.shards {
             Err(why) => value["error"] = json!(why),
             Ok(shards) => {
-                let shard = |shard: &strata_engine::tier::verify::ShardRestorable| json!({ "shard": shard.shard, "index": shard.index, "lastWriteMillis": shard.last_write_ms, "gap": shard.gap });
+                let shard = |shard: &strata_archive::verify::ShardRestorable| json!({ "shard": shard.shard, "index": shard.index, "lastWriteMillis": shard.last_write_ms, "gap": shard.gap });
                 value["lastWriteMillis"] = json!(shards.iter().map(|shard| shard.last_write_ms).max());
                 value["shards"] = shards.iter().map(shard).collect();
             }

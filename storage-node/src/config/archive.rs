@@ -2,9 +2,9 @@
 
 use serde::Deserialize;
 use std::path::PathBuf;
-use strata_engine::{
-    objects::{Credentials, Encryption, S3Options, Source, WebIdentity},
-    tier::layout::Layout,
+use strata_archive::{
+    format::layout::Layout,
+    store::{Credentials, Encryption, S3Options, Source, WebIdentity},
 };
 
 /// S3 bucket for the log archive and the checkpoints of the cluster. Without this section nothing is archived.

@@ -65,7 +65,7 @@ fn json_of_version_1_means_what_it_meant() {
 fn segment_rows_of_version_1_mean_what_they_meant() {
     strata_golden::check_fixture("testdata/format/v1/segment_rows.txt", |encoding| {
         let file = unhex(encoding);
-        let frames = strata_engine::tier::segment::frames(&file).expect("an old file decodes");
+        let frames = strata_archive::format::segment::frames(&file).expect("an old file decodes");
         format!("{:?}", frames.into_iter().map(crate::bridge::segment_rows::DECODER.of_frame).collect::<Vec<_>>())
     });
 }

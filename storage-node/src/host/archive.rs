@@ -1,4 +1,4 @@
-//! The archiver: all work with the bucket. It drives the state machines of [`strata_engine::tier`].
+//! The archiver: all work with the bucket. It drives the state machines of [`strata_archive`].
 //!
 //! ```text
 //! committed entries ─► log ─────┐
@@ -43,13 +43,13 @@ use object_calls::ObjectCalls;
 use open::Open;
 use restore::Restore;
 use std::{collections::BTreeMap, sync::Arc};
-use strata_base::{ShardId, StoreId};
-use strata_engine::tier::shares::Shares;
-use strata_engine::tier::{
-    archive::{ArchiveEvent, ArchiveMemory},
-    layout::LifeId,
+use strata_archive::{
+    format::layout::LifeId,
+    shares::Shares,
     verify::{CopyCheck, HoleWatch},
+    write::log::{ArchiveEvent, ArchiveMemory},
 };
+use strata_base::{ShardId, StoreId};
 
 /// The archiver of a node.
 pub(crate) struct Archiver {

@@ -5,8 +5,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use strata_archive::{
+    format::{documents::ClusterDocument, layout::LifeId},
+    retention::Horizon,
+    write::log::ArchiveMemory,
+};
 use strata_base::ShardId;
-use strata_engine::tier::{archive::ArchiveMemory, documents::ClusterDocument, layout::LifeId, retention::Horizon};
 
 /// The state that the archiver publishes.
 #[derive(Clone, Default)]

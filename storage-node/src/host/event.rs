@@ -7,12 +7,12 @@ use super::{
 use crate::routes::RouteTable;
 use bytes::Bytes;
 use std::sync::Arc;
+use strata_archive::{Answered, CallId};
 use strata_base::{PeerId, ShardId, StoreId};
 use strata_engine::{
     identity::Identity,
     log::{LogBatch, sync_history::SyncHistory},
     tablet::Tablet,
-    tier::{self, Answered, CallId},
 };
 use strata_kv::{notifications::Notifications, pubsub::Publication};
 use strata_node_api::{Answer, Order, RefusalClass};
@@ -289,7 +289,7 @@ pub enum Effect<T> {
     /// Connections shall use this from now on.
     Publish(Arc<RouteTable>),
     /// Ask a store of objects; comes back as [`Event::Answered`].
-    Call(tier::Call),
+    Call(strata_archive::Call),
     /// Work with files, in the order given; comes back as [`Event::Files`].
     Files(FilesWork),
     /// Write a line into the node's log.

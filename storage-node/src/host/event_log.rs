@@ -6,8 +6,8 @@
 use super::{Effect, env::Env};
 use crate::limits;
 use std::{collections::BTreeMap, fmt, sync::Arc};
+use strata_archive::write::log::Fence;
 use strata_base::{PeerId, ShardId, StoreId};
-use strata_engine::tier::archive::Fence;
 use strata_node_api::{Catalog, Member, MemberRole};
 use strata_raft_group::Role;
 

@@ -10,16 +10,16 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeSet, sync::Arc};
-use strata_base::{ShardId, SlotRange};
-use strata_engine::{
-    tablet::{Supply, Tablet, TabletChange, TabletDigest, TabletFamily, TabletMoment},
-    tier::{
-        Entry,
-        checkpoint::LocalFile,
+use strata_archive::{
+    Entry,
+    format::{
         documents::{AttachmentDocument, FileDocument},
         layout::ObjectId,
     },
+    write::checkpoint::LocalFile,
 };
+use strata_base::{ShardId, SlotRange};
+use strata_engine::tablet::{Supply, Tablet, TabletChange, TabletDigest, TabletFamily, TabletMoment};
 use strata_kv::trim::{self, ForeignKeys};
 
 /// Work with files, in the order given; digests end when they end.

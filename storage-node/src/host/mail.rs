@@ -16,11 +16,11 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use strata_archive::{Entry, write::log::Position};
 use strata_base::{
     ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::tier::{Entry, archive::Position};
 
 /// The state of a sender.
 #[derive(Clone)]

@@ -3,11 +3,14 @@
 use crate::routes::Route;
 use bytes::Bytes;
 use std::sync::Arc;
-use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId};
-use strata_engine::{
-    log::sync_history::SyncPoint,
-    tier::{Cut, archive::Fence, layout::LifeId, log_object::LogPlace, ownership::Sighting, retention::Horizon},
+use strata_archive::{
+    Cut,
+    format::{layout::LifeId, log_object::LogPlace},
+    retention::Horizon,
+    write::{log::Fence, ownership::Sighting},
 };
+use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId};
+use strata_engine::log::sync_history::SyncPoint;
 use strata_kv::pubsub::Publication;
 use strata_node_api::{Catalog, Checkpointing, SplitPoint};
 

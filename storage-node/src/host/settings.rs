@@ -2,11 +2,11 @@
 
 use crate::memory::Account;
 use std::sync::Arc;
+use strata_archive::{Place, format::layout::Layout, write::log::WhenFull};
 use strata_engine::{
     identity::Identity,
     log::{LogStore, MemoryLogStore},
     tablet::{MemoryTabletStore, TabletStore},
-    tier::{Place, archive::WhenFull, layout::Layout},
 };
 
 /// What a host needs to begin.
@@ -109,7 +109,7 @@ pub struct TierSettings {
     pub checkpoint_interval_ms: Option<u64>,
     /// After how many log objects of a node every shard is checkpointed: [`limits::CHECKPOINT_LOG_OBJECTS`], but in a simulation.
     pub checkpoint_log_objects: u64,
-    /// The size of a part of an upload or of a ranged read, in bytes: [`PART_BYTES`](strata_engine::tier::limits::PART_BYTES), but in a simulation.
+    /// The size of a part of an upload or of a ranged read, in bytes: [`PART_BYTES`](strata_archive::limits::PART_BYTES), but in a simulation.
     pub part_bytes: u64,
     /// After how long without use values move into the bucket, in milliseconds; none: never.
     pub cold_after_ms: Option<u64>,

@@ -27,6 +27,7 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+use strata_archive::format::documents::Document;
 use strata_base::StoreId;
 use strata_engine::{
     EngineError,
@@ -34,7 +35,6 @@ use strata_engine::{
     log::{Compression, RaftEngineLogStore, sync_history::SyncHistory},
     small_file,
     tablet::{RocksSettings, RocksTabletStore},
-    tier::documents::Document,
 };
 use strata_founding::Founding;
 use survey::Survey;

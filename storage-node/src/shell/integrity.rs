@@ -16,8 +16,8 @@ use std::{
         atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
 };
+use strata_archive::write::log::Fence;
 use strata_base::ShardId;
-use strata_engine::tier::archive::Fence;
 use strata_node_api::ScrubReport;
 
 /// What the host and the scrub have found.

@@ -8,23 +8,25 @@ use crate::{
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_engine::tier::{
+use strata_archive::{
     Cut, Entry, Place,
-    documents::{
-        AttachmentDocument, Backup, Beat, CheckpointDocument, ChildDocument, ClusterDocument, Document, FileDocument, Fork, LifeDocument,
-        MemberDocument, Origin, OwnedIncarnation, Owner, ParentReference, Retention, ShardDocument, TableDocument,
+    format::{
+        documents::{
+            AttachmentDocument, Backup, Beat, CheckpointDocument, ChildDocument, ClusterDocument, Document, FileDocument, Fork,
+            LifeDocument, MemberDocument, Origin, OwnedIncarnation, Owner, ParentReference, Retention, ShardDocument, TableDocument,
+        },
+        layout::{FileKind, Layout, LifeId, Name, ObjectId},
+        log_object::{self, LogPlace, Run, RunSummary, TAIL_BYTES},
+        segment::{self, SegmentWriter},
     },
-    layout::{FileKind, Layout, LifeId, Name, ObjectId},
-    log_object::{self, LogPlace, Run, RunSummary, TAIL_BYTES},
     restore::{Outline, Plan, RunPlace, ShardPlan, Step},
-    segment::{self, SegmentWriter},
 };
+use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
 pub(super) const LOG_OBJECTS: Target = Target {
     name: "log_objects",
     from: "the bucket",
-    sources: &["storage-node/engine/src/tier/log_object.rs"],
+    sources: &["storage-node/archive/src/format/log_object.rs"],
     play: log_objects,
     samples: log_object_samples,
 };
@@ -32,7 +34,7 @@ pub(super) const LOG_OBJECTS: Target = Target {
 pub(super) const SEGMENTS: Target = Target {
     name: "segments",
     from: "the bucket",
-    sources: &["storage-node/engine/src/tier/segment.rs"],
+    sources: &["storage-node/archive/src/format/segment.rs"],
     play: |bytes| exact(bytes, |_| segment::frames(bytes).ok(), |frames| segment_of(frames)),
     samples: || vec![("two_frames", segment_of(&[b"first", b""]).to_vec())],
 };
@@ -40,7 +42,7 @@ pub(super) const SEGMENTS: Target = Target {
 pub(super) const OWNERS: Target = Target {
     name: "owners",
     from: "the bucket",
-    sources: &["storage-node/engine/src/tier/documents.rs", "storage-node/engine/src/tier/documents/owner.rs"],
+    sources: &["storage-node/archive/src/format/documents.rs", "storage-node/archive/src/format/documents/owner.rs"],
     play: document::<Owner>,
     samples: || vec![("restored", owner().encode().to_vec())],
 };
@@ -48,7 +50,7 @@ pub(super) const OWNERS: Target = Target {
 pub(super) const BEATS: Target = Target {
     name: "beats",
     from: "the bucket",
-    sources: &["storage-node/engine/src/tier/documents.rs", "storage-node/engine/src/tier/documents/beat.rs"],
+    sources: &["storage-node/archive/src/format/documents.rs", "storage-node/archive/src/format/documents/beat.rs"],
     play: document::<Beat>,
     samples: || vec![("third", Beat { incarnation: IncarnationId(2), life: LifeId(11), count: 3 }.encode().to_vec())],
 };
@@ -56,15 +58,15 @@ pub(super) const BEATS: Target = Target {
 pub(super) const ATTACHMENTS: Target = Target {
     name: "attachments",
     from: "the disk",
-    sources: &["storage-node/engine/src/tier/documents.rs", "storage-node/engine/src/tier/documents/attachment.rs"],
+    sources: &["storage-node/archive/src/format/documents.rs", "storage-node/archive/src/format/documents/attachment.rs"],
     play: document::<AttachmentDocument>,
-    samples: || vec![("one_file", include_bytes!("../../../../storage-node/engine/testdata/format/v1/attachment.json").to_vec())],
+    samples: || vec![("one_file", include_bytes!("../../../../storage-node/archive/testdata/format/v1/attachment.json").to_vec())],
 };
 
 pub(super) const CHILDREN: Target = Target {
     name: "children",
     from: "the bucket",
-    sources: &["storage-node/engine/src/tier/documents.rs", "storage-node/engine/src/tier/documents/child.rs"],
+    sources: &["storage-node/archive/src/format/documents.rs", "storage-node/archive/src/format/documents/child.rs"],
     play: document::<ChildDocument>,
     samples: || vec![("first", ChildDocument { incarnation: IncarnationId(1), number: 0, child: IncarnationId(2) }.encode().to_vec())],
 };
@@ -73,9 +75,9 @@ pub(super) const CLUSTERS: Target = Target {
     name: "clusters",
     from: "the bucket, orders, and the log of the first shard",
     sources: &[
-        "storage-node/engine/src/tier/documents.rs",
-        "storage-node/engine/src/tier/documents/cluster.rs",
-        "storage-node/engine/src/tier/documents/backup.rs",
+        "storage-node/archive/src/format/documents.rs",
+        "storage-node/archive/src/format/documents/cluster.rs",
+        "storage-node/archive/src/format/documents/backup.rs",
     ],
     play: document::<ClusterDocument>,
     samples: || vec![("restored", cluster().encode().to_vec()), ("with_backup", with_backup().encode().to_vec())],
@@ -84,7 +86,7 @@ pub(super) const CLUSTERS: Target = Target {
 pub(super) const CHECKPOINTS: Target = Target {
     name: "checkpoints",
     from: "the bucket, and the log of a shard",
-    sources: &["storage-node/engine/src/tier/documents.rs", "storage-node/engine/src/tier/documents/checkpoint.rs"],
+    sources: &["storage-node/archive/src/format/documents.rs", "storage-node/archive/src/format/documents/checkpoint.rs"],
     play: document::<CheckpointDocument>,
     samples: || vec![("two_files", checkpoint().encode().to_vec())],
 };
@@ -92,7 +94,7 @@ pub(super) const CHECKPOINTS: Target = Target {
 pub(super) const OUTLINES: Target = Target {
     name: "outlines",
     from: "the operator, within an order to restore",
-    sources: &["storage-node/engine/src/tier/restore/outline.rs"],
+    sources: &["storage-node/archive/src/restore/outline.rs"],
     play: |bytes| steady(bytes, |bytes| Outline::from_text(str::from_utf8(&bytes).ok()?), |outline| outline.to_text().into()),
     samples: || vec![("checkpoint_and_log", Outline::of(&plan()).to_text().into_bytes())],
 };
@@ -100,7 +102,7 @@ pub(super) const OUTLINES: Target = Target {
 pub(super) const OBJECT_NAMES: Target = Target {
     name: "object_names",
     from: "lists of the bucket",
-    sources: &["storage-node/engine/src/tier/layout.rs"],
+    sources: &["storage-node/archive/src/format/layout.rs"],
     play: object_names,
     samples: name_samples,
 };

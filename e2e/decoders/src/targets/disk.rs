@@ -7,12 +7,12 @@ use crate::{
     meter::{CONFIGURATION_FACTOR, FACTOR, bounded_by},
 };
 use bytes::Bytes;
+use strata_archive::format::documents::Document;
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::{
     identity::{Identity, Membership},
     log::sync_history::SyncHistory,
     tablet::FileChecksums,
-    tier::documents::Document,
 };
 use strata_founding::Founding;
 use strata_kv::Counts;

@@ -7,11 +7,9 @@ use crate::{
     meter::{FACTOR, bounded_by},
 };
 use bytes::Bytes;
+use strata_archive::format::documents::{CheckpointDocument, ClusterDocument, Document};
 use strata_base::{Hlc, PeerId, StoreId};
-use strata_engine::{
-    log::{StoredEntry, stored},
-    tier::documents::{CheckpointDocument, ClusterDocument, Document},
-};
+use strata_engine::log::{StoredEntry, stored};
 use strata_kv::{
     AllCounts, Effect, Family,
     entry::Entry,

@@ -8,8 +8,8 @@ use crate::{
 };
 use bytes::Bytes;
 use prost::Message;
+use strata_archive::{Cut, format::layout::LifeId};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_engine::tier::{Cut, layout::LifeId};
 use strata_kv::{Reply, pubsub::Publication};
 use strata_node::{
     clock::{ClusterClock, Moment},
@@ -141,7 +141,7 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
     let registered = Some(vec![LifeId(11), LifeId(12)]);
     let gossip = |sighting| {
         let (routes, registered) = (vec![route.clone()], registered.clone());
-        let horizon = strata_engine::tier::retention::Horizon { floor_ms: 1_600_000_000_000, backups_ms: Vec::new() };
+        let horizon = strata_archive::retention::Horizon { floor_ms: 1_600_000_000_000, backups_ms: Vec::new() };
         PeerMessage::Gossip { wall_ms: 1_700_000_000_000, routes, life: LifeId(11), registered, sighting, horizon, log_objects: 0 }
     };
     let sighting = HeardSighting { incarnation: IncarnationId(1), beat: Some("a beat".into()), stood_ms: 60_000, age_ms: 5_000 };

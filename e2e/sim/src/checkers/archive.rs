@@ -9,16 +9,18 @@ use crate::{
     violation::{Check, Violation},
 };
 use std::collections::BTreeSet;
-use strata_base::{Hlc, IncarnationId, ShardId};
-use strata_engine::{
-    log::{LogState, LogStore},
-    objects::MemoryObjects,
-    tablet::{MemoryTablet, Tablet},
-    tier::{
+use strata_archive::{
+    format::{
         documents::{CheckpointDocument, ClusterDocument, Document},
         layout::{FileKind, Name},
         segment,
     },
+    store::MemoryObjects,
+};
+use strata_base::{Hlc, IncarnationId, ShardId};
+use strata_engine::{
+    log::{LogState, LogStore},
+    tablet::{MemoryTablet, Tablet},
 };
 use strata_node::{bridge::segment_rows, descriptor::ReplicaRecord};
 use strata_node_api::ShardReport;

@@ -7,11 +7,9 @@ use crate::{
     violation::{Check, Violation},
 };
 use std::collections::BTreeMap;
+use strata_archive::{limits::CLOCK_ERROR_MS, restore::Target};
 use strata_base::{Hlc, ShardId};
-use strata_engine::{
-    log::LogStore,
-    tier::{limits::CLOCK_ERROR_MS, restore::Target},
-};
+use strata_engine::log::LogStore;
 use strata_kv::Effect;
 use strata_node::{agreement::LogEntry, bridge::commands_of};
 use strata_node_api::ShardReport;

@@ -9,8 +9,8 @@ use crate::{
     violation::{Check, Violation},
 };
 use std::collections::{BTreeMap, BTreeSet};
+use strata_archive::restore::{Plan, PlanError, Target};
 use strata_base::{ShardId, TableId};
-use strata_engine::tier::restore::{Plan, PlanError, Target};
 
 /// The promises of the current incarnation.
 #[derive(Default)]

@@ -12,11 +12,9 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
     ops::ControlFlow,
 };
+use strata_archive::Cut;
 use strata_base::{Hlc, ShardId, SlotRange, TableId};
-use strata_engine::{
-    tablet::{MemoryTablet, Tablet, TabletFamily},
-    tier::Cut,
-};
+use strata_engine::tablet::{MemoryTablet, Tablet, TabletFamily};
 use strata_kv::{AllCounts, record, testing::check_structure};
 use strata_node::descriptor::{APPLIED_KEY, Applied};
 use strata_node_api::{ComparisonReport, ComparisonState, ShardReport, ShardRole};

@@ -18,16 +18,16 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use strata_base::{Hlc, SLOT_COUNT, ShardId, TableId};
-use strata_engine::{
-    objects::MemoryObjects,
-    tablet::{MemoryTabletStore, Tablet, TabletFamily, TabletStore},
-    tier::{
+use strata_archive::{
+    format::{
         layout::Name,
         log_object::{self, LogPlace},
-        restore::{Plan, PlanError, ShardPlan, Target},
     },
+    restore::{Plan, PlanError, ShardPlan, Target},
+    store::MemoryObjects,
 };
+use strata_base::{Hlc, SLOT_COUNT, ShardId, TableId};
+use strata_engine::tablet::{MemoryTabletStore, Tablet, TabletFamily, TabletStore};
 use strata_node::{
     descriptor::{APPLIED_KEY, Applied},
     host::{FIRST_GENERATION, replay},

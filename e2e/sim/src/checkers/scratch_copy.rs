@@ -23,12 +23,14 @@ use crate::{
 };
 use fastrand::Rng;
 use std::{collections::BTreeSet, fmt::Display};
+use strata_archive::{
+    format::documents::Document,
+    store::{FaultyObjects, MemoryObjects, PerMille, SimulatedObjects},
+};
 use strata_base::{IncarnationId, ShardId, StoreId};
 use strata_engine::{
     log::LogStore,
-    objects::{FaultyObjects, MemoryObjects, PerMille, SimulatedObjects},
     tablet::{Tablet, TabletFamily, TabletStore},
-    tier::documents::Document,
 };
 use strata_founding as founding;
 use strata_founding::{Decision, Finding, Folder, Founder, Founding, Moment, PlannedRestore, Role, STANDALONE, Wish};

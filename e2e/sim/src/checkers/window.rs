@@ -6,19 +6,19 @@ use crate::{
     violation::{Check, Violation},
 };
 use bytes::Bytes;
-use strata_base::{Hlc, StoreId};
-use strata_engine::{
-    objects::{MemoryObjects, SimulatedObjects},
-    tier::{
-        Call, Cut, Entry,
+use strata_archive::{
+    Call, Cut, Entry,
+    format::{
         documents::{Document, LifeDocument},
         layout::{LifeId, Name},
-        limits::LOG_UPLOADS_MAX,
         log_object::{self, LogPlace, Run},
-        restore::{Head, Heads, Options, Plan, PlanError, Planned, ShardPlan, Target, plan},
-        survey::{Survey, SurveyEvent, Surveyor},
     },
+    limits::LOG_UPLOADS_MAX,
+    read::survey::{Survey, SurveyEvent, Surveyor},
+    restore::{Head, Heads, Options, Plan, PlanError, Planned, ShardPlan, Target, plan},
+    store::{MemoryObjects, SimulatedObjects},
 };
+use strata_base::{Hlc, StoreId};
 
 /// How many moments amid the faults are planned. Late uploads matter only to a restore that ends among them.
 const MOMENTS: u64 = 12;

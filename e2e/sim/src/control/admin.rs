@@ -17,8 +17,8 @@ use mover::{ReplicaMover, voter};
 use orders::Orders;
 use provisioner::Provisioner;
 use retention::Retention;
+use strata_archive::{format::documents::MemberDocument, restore::Plan};
 use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_engine::tier::{documents::MemberDocument, restore::Plan};
 use strata_node_api::{Catalog, Member, OrderKind, ShardReport, Split, TableShard};
 
 const FIRST_INCARNATION: IncarnationId = IncarnationId(7);

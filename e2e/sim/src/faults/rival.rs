@@ -12,15 +12,15 @@ use crate::{
     time::{MILLI, SECOND},
     violation::Check,
 };
-use strata_base::IncarnationId;
-use strata_engine::{
-    objects::SimulatedObjects,
-    tier::{
+use strata_archive::{
+    format::{
         documents::{OwnedIncarnation, Owner},
         layout::Name,
-        ownership::{Claim, Intent, Takeover, TakeoverEffect, TakeoverEvent},
     },
+    store::SimulatedObjects,
+    write::ownership::{Claim, Intent, Takeover, TakeoverEffect, TakeoverEvent},
 };
+use strata_base::IncarnationId;
 
 /// Its incarnation, which no cluster of a run has.
 const INCARNATION: IncarnationId = IncarnationId(1 << 32);

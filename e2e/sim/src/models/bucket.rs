@@ -6,18 +6,18 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use strata_base::{Epoch, IncarnationId, ShardId, SlotRange, StoreId, TableId};
-use strata_engine::{
-    objects::{Answer, ErrorClass, FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
-    tier::{
-        Cut, Place,
-        archive::WhenFull,
+use strata_archive::{
+    Cut, Place,
+    format::{
         documents::{ClusterDocument, Document, MemberDocument, Origin, ShardDocument, TableDocument},
         layout::{Layout, Name},
-        limits::PART_BYTES,
-        restore::{self, Plan, PlanError, Planner, PlannerEvent, Target},
     },
+    limits::PART_BYTES,
+    restore::{self, Plan, PlanError, Planner, PlannerEvent, Target},
+    store::{Answer, ErrorClass, FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
+    write::log::WhenFull,
 };
+use strata_base::{Epoch, IncarnationId, ShardId, SlotRange, StoreId, TableId};
 use strata_node::host::TierSettings;
 use strata_node_api::{ArchiveClaim, ArchivePlace, RestoreOrder, RestoreShard, ShardOrigin};
 

@@ -3,11 +3,9 @@
 use super::bucket::{Bucket, layout, place};
 use bytes::Bytes;
 use std::sync::Arc;
+use strata_archive::store::{Range, Request};
 use strata_base::Hlc;
-use strata_engine::{
-    objects::{Range, Request},
-    tablet::Tablet,
-};
+use strata_engine::tablet::Tablet;
 use strata_kv::{
     Failure, Overlay, ReadError, Reply, View,
     command::Call,

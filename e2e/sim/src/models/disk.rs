@@ -10,6 +10,14 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, mpsc::sync_channel},
 };
+use strata_archive::{
+    format::{
+        documents::{AttachmentDocument, FileDocument},
+        layout::ObjectId,
+    },
+    limits::{PART_BYTES, SMALL_FILES_PER_PART},
+    write::checkpoint::LocalFile,
+};
 use strata_base::{ShardId, StoreId};
 use strata_engine::{
     EngineError,
@@ -19,12 +27,6 @@ use strata_engine::{
         sync_history::{self, SyncHistory},
     },
     tablet::{MemoryTabletStore, Tablet, TabletStore},
-    tier::{
-        checkpoint::LocalFile,
-        documents::{AttachmentDocument, FileDocument},
-        layout::ObjectId,
-        limits::{PART_BYTES, SMALL_FILES_PER_PART},
-    },
 };
 use strata_node::{
     descriptor::ReplicaRecord,

@@ -13,14 +13,12 @@ use crate::{
     time::{MILLI, SECOND},
     violation::{Check, Violation, must_live},
 };
-use strata_engine::{
-    log::sync_history::SyncHistory,
-    tier::{
-        layout::Name,
-        limits::{COPY_REPAIR_MS, WATCH_PERIOD_MS},
-        restore::{Plan, Target},
-    },
+use strata_archive::{
+    format::layout::Name,
+    limits::{COPY_REPAIR_MS, WATCH_PERIOD_MS},
+    restore::{Plan, Target},
 };
+use strata_engine::log::sync_history::SyncHistory;
 
 const PERIOD: u64 = WATCH_PERIOD_MS * MILLI;
 

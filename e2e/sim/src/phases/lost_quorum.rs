@@ -20,8 +20,9 @@ use crate::{
     violation::{Check, Violation, must_live},
 };
 use std::{collections::BTreeMap, sync::Arc};
+use strata_archive::restore::Target;
 use strata_base::{FeatureLevel, Hlc, ShardId, StoreId};
-use strata_engine::{tablet::Tablet, tier::restore::Target};
+use strata_engine::tablet::Tablet;
 use strata_node_api::{MemberRole, Recovery, ShardReport, ShardRole};
 
 /// The durable steps of a recovery.

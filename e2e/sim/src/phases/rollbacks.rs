@@ -17,9 +17,9 @@ use crate::{
     workloads::clients,
 };
 use std::{collections::BTreeSet, sync::Arc};
-use strata_engine::{
-    objects::{FaultyObjects, MemoryObjects, PerMille},
-    tier::layout::Name,
+use strata_archive::{
+    format::layout::Name,
+    store::{FaultyObjects, MemoryObjects, PerMille},
 };
 use strata_node_api::{ClaimState, Report};
 

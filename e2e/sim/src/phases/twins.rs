@@ -23,15 +23,13 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use strata_archive::{
+    read::lineage::LineageError,
+    restore::{Plan, PlanError, Target},
+};
 use strata_base::{Hlc, ShardId, StoreId};
 use strata_e2e::history::Call;
-use strata_engine::{
-    tablet::Tablet,
-    tier::{
-        lineage::LineageError,
-        restore::{Plan, PlanError, Target},
-    },
-};
+use strata_engine::tablet::Tablet;
 use strata_kv::{Reply, command};
 
 /// The time between two writes to a cluster, in microseconds.

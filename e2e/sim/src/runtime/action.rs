@@ -2,11 +2,9 @@
 
 use crate::schedule::fault::Fault;
 use std::sync::Arc;
+use strata_archive::{Answered, Call, CallId};
 use strata_base::{PeerId, ShardId, StoreId};
-use strata_engine::{
-    tablet::Tablet,
-    tier::{Answered, Call, CallId},
-};
+use strata_engine::tablet::Tablet;
 use strata_kv::tiering::Wanted;
 use strata_node::host::{DiskRead, Event, LogRead, MachineId, Mail, Making, PeerMessage, PrefetchJob};
 use strata_node_api::Order;

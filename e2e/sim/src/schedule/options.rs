@@ -8,7 +8,7 @@ use crate::{
 };
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
-use strata_engine::objects::PerMille;
+use strata_archive::store::PerMille;
 use strata_kv::Layout;
 use strata_node::limits;
 use strata_node_api::Durability;

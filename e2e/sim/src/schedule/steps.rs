@@ -6,11 +6,13 @@
 
 use serde::{Deserialize, Serialize};
 use std::hash::Hash;
+use strata_archive::{
+    format::layout::{Layout, Name},
+    store::Request,
+};
 use strata_engine::{
     log::{LogBatch, LogState, LogStore, ReplicaBatch},
-    objects::Request,
     tablet::Supply,
-    tier::layout::{Layout, Name},
 };
 use strata_node::{
     bridge::is_change,

@@ -11,9 +11,9 @@ use crate::{
     time::MILLI,
     violation::Check,
 };
-use strata_engine::{
-    objects::{Request, SimulatedObjects},
-    tier::{Answered, Call},
+use strata_archive::{
+    Answered, Call,
+    store::{Request, SimulatedObjects},
 };
 use strata_node::host::Event;
 

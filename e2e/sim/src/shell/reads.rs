@@ -14,7 +14,7 @@ use crate::{
     time::MILLI,
 };
 use std::sync::Arc;
-use strata_engine::objects::SimulatedObjects;
+use strata_archive::store::SimulatedObjects;
 use strata_kv::tiering::Wanted;
 use strata_node::{
     host::{Command, DiskRead, DiskReadDone, Event, Leased, NotDone, Outcome, PrefetchJob, ReadValue, opened, request_of},

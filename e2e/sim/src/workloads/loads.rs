@@ -26,16 +26,18 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange};
-use strata_engine::{
-    identity::{Identity, Membership},
-    objects::{MemoryObjects, Request, SimulatedObjects},
-    tablet::{MemoryTablet, Tablet, TabletChange, TabletFamily},
-    tier::{
-        Cut,
+use strata_archive::{
+    Cut,
+    format::{
         documents::{CheckpointDocument, ClusterDocument, Document, FileDocument, OwnedIncarnation, Owner},
         layout::{Layout, Name, ObjectId},
     },
+    store::{MemoryObjects, Request, SimulatedObjects},
+};
+use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange};
+use strata_engine::{
+    identity::{Identity, Membership},
+    tablet::{MemoryTablet, Tablet, TabletChange, TabletFamily},
 };
 use strata_kv::{Overlay, Reply, View, command};
 use strata_node::{

@@ -5,6 +5,7 @@ use crate::{
     follow::servers::{ALL_TYPES, Client, Redis},
     load, tables,
 };
+use strata_archive::restore::Target;
 use strata_base::{ShardId, SlotRange, StreamRole::Primary, TableId};
 use strata_e2e::{
     failure::Failure,
@@ -18,7 +19,6 @@ use strata_e2e::{
     scene::{Scene, play_archived},
     workload::slot::slot_of,
 };
-use strata_engine::tier::restore::Target;
 use strata_node_api::{ArchivePlace, Load, Table, TableShard, TableState};
 
 fn expect_same(what: &str, found: &[Event], live: &[Event]) -> Result<(), Failure> {

@@ -3,6 +3,7 @@
 use super::{Site, archived::ARCHIVED, bucket, only_read};
 use rustix::process::Signal;
 use std::path::Path;
+use strata_archive::format::documents::{Document, Owner};
 use strata_base::IncarnationId;
 use strata_e2e::{
     failure::Failure,
@@ -13,7 +14,6 @@ use strata_e2e::{
     },
     scene::{Ground, play_archived},
 };
-use strata_engine::tier::documents::{Document, Owner};
 
 const COPY_STARTED: &str = "a copy of them was started";
 

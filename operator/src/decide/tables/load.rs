@@ -14,9 +14,9 @@ use crate::{
     origin, status, tables,
 };
 use kube::ResourceExt;
+use strata_archive::{Cut, format::documents::Owner};
 use strata_base::SlotRange;
 use strata_crds::{ErrorClass, KVLoad, LoadProgress, TableStatus, time_of_millis};
-use strata_engine::tier::{Cut, documents::Owner};
 use strata_node_api::{ArchivePlace, Catalog, Load, ObjectProblem, OrderKind, RestoreState, ShardOrigin, Table, TableState};
 
 /// What a load is at.

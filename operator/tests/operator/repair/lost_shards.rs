@@ -7,9 +7,9 @@ use crate::{
     readiness::{Change, RUNNING, damage, ready_after, replicas},
 };
 use std::sync::Arc;
+use strata_archive::{restore::PlanError, store::MemoryObjects};
 use strata_base::{FeatureLevel, ShardId, SlotRange, StoreId, TableId};
 use strata_crds::{BootstrapPolicy, ErrorClass};
-use strata_engine::{objects::MemoryObjects, tier::restore::PlanError};
 use strata_node_api::{Heard, OrderKind, RestoreReport, RestoreState, ShardReport, ShardRole, Split, Survivor, TableShard};
 use strata_operator::{
     bucket::{Ask, Inquiry, Moment, ShardCut},

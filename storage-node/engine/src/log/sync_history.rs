@@ -6,10 +6,11 @@
 //! The records lie in the log, and so share its checksums and its fate in a crash. Older builds keep them and do not read them.
 
 use super::{LogBatch, LogState, LogStore, ReplicaBatch, WHOLE_STORE};
-use crate::{EngineError, tier::archive::ArchiveMemory};
+use crate::EngineError;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use strata_archive::write::log::ArchiveMemory;
 use strata_base::{
     StoreId,
     planted::{Mistake, planted},

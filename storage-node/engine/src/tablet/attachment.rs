@@ -3,10 +3,7 @@
 //! A read that needs an absent file fails with [`EngineError::Absent`], and the file is noted here as wanted. So readers on any thread need no
 //! channel to whoever fetches: they only try again.
 
-use crate::{
-    EngineError,
-    tier::documents::{AttachmentDocument, FileDocument, ParentReference},
-};
+use crate::EngineError;
 use std::{
     collections::BTreeSet,
     sync::{
@@ -14,6 +11,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
 };
+use strata_archive::format::documents::{AttachmentDocument, FileDocument, ParentReference};
 
 /// The absent files of a tablet.
 #[derive(Debug)]

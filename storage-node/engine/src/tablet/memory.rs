@@ -5,7 +5,7 @@ use super::{
     Access, Attachment, DamageMark, MomentReader, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead,
     TabletStore, TabletVisitor,
 };
-use crate::{EngineError, tier::documents::AttachmentDocument};
+use crate::EngineError;
 use bytes::Bytes;
 use std::{
     collections::BTreeMap,
@@ -16,6 +16,7 @@ use std::{
         atomic::{AtomicU32, Ordering::Relaxed},
     },
 };
+use strata_archive::format::documents::AttachmentDocument;
 use strata_base::ShardId;
 
 /// Shared until they are written, so that a moment costs nothing.

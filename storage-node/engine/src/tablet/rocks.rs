@@ -7,7 +7,7 @@ use super::{
     Access, Attachment, DamageMark, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead, TabletStore,
     TabletVisitor, is_immutable,
 };
-use crate::{EngineError, tier::documents::AttachmentDocument};
+use crate::EngineError;
 use bytes::Bytes;
 use rocksdb::{
     ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, FlushOptions, IteratorMode, Options, ReadOptions, ReadTier, Snapshot, WriteBatch,
@@ -22,6 +22,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
+use strata_archive::format::documents::AttachmentDocument;
 use strata_base::ShardId;
 
 mod attached;

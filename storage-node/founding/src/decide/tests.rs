@@ -1,11 +1,13 @@
 use super::*;
 use crate::{BEGINNING, ShardCut};
-use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId};
-use strata_engine::tier::{
+use strata_archive::{
     Cut,
-    documents::{Document, ParentReference, TableDocument},
-    layout::Layout,
+    format::{
+        documents::{Document, ParentReference, TableDocument},
+        layout::Layout,
+    },
 };
+use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId};
 
 pub(crate) const STORE: StoreId = StoreId(7);
 pub(crate) const OWN: IncarnationId = IncarnationId(7);

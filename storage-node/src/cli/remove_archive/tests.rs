@@ -1,12 +1,12 @@
 use super::*;
 use std::cell::Cell;
-use strata_engine::{
-    objects::{MemoryObjects, SimulatedObjects},
-    tier::{
-        Place,
+use strata_archive::{
+    Place,
+    format::{
         documents::{OwnedIncarnation, ParentReference},
         layout::LifeId,
     },
+    store::{MemoryObjects, SimulatedObjects},
 };
 
 const PATH: &str = "shop/orders";

@@ -19,11 +19,11 @@ use crate::{
     },
 };
 use std::collections::BTreeMap;
+use strata_archive::format::documents::Digest;
 use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, TableId};
 use strata_engine::{
     EngineError,
     identity::{Identity, Membership},
-    tier::documents::Digest,
 };
 use strata_founding::Founding;
 use strata_node_api::{Member, MemberRole};

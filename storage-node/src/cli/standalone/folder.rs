@@ -13,12 +13,12 @@ use crate::{
     sizing::Sizes,
 };
 use std::{path::Path, time::Duration};
-use strata_base::{FeatureLevel, IncarnationId, TableId};
-use strata_engine::{
-    identity::Identity,
-    small_file,
-    tier::{documents::Document, layout::Layout, restore::Options},
+use strata_archive::{
+    format::{documents::Document, layout::Layout},
+    restore::Options,
 };
+use strata_base::{FeatureLevel, IncarnationId, TableId};
+use strata_engine::{identity::Identity, small_file};
 use strata_founding::{Beginning, Decision, Finding, Folder, Founding, PlannedRestore, Role, Wish, decide, gaps};
 use tokio::time::timeout;
 

@@ -1,8 +1,8 @@
 use super::*;
 use clap::Parser;
 use std::collections::{BTreeMap, BTreeSet};
+use strata_archive::verify::ShardRestorable;
 use strata_base::{IncarnationId, ShardId};
-use strata_engine::tier::verify::ShardRestorable;
 
 #[derive(Parser)]
 struct Line {

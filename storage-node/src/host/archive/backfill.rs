@@ -17,8 +17,7 @@ use super::{
     restore::problem_of,
 };
 use crate::{
-    bridge::TabletReader,
-    bridge::segment_rows,
+    bridge::{TabletReader, segment_rows},
     host::{
         Effect, FilesWork,
         command::{Meter, Metering, ReplyRoom},
@@ -27,16 +26,13 @@ use crate::{
     limits,
 };
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
-use strata_base::{Hlc, ShardId};
-use strata_engine::{
-    objects::{ErrorClass, ObjectError},
-    tablet::{Attachment, Supply, Tablet, TabletFamily},
-    tier::{
-        documents::FileDocument,
-        fetch::{Fetch, FetchEffect, FetchEvent},
-        layout::ObjectId,
-    },
+use strata_archive::{
+    format::{documents::FileDocument, layout::ObjectId},
+    restore::fetch::{Fetch, FetchEffect, FetchEvent},
+    store::{ErrorClass, ObjectError},
 };
+use strata_base::{Hlc, ShardId};
+use strata_engine::tablet::{Attachment, Supply, Tablet, TabletFamily};
 use strata_kv::{Facts, shared};
 use strata_node_api::SourceNeed;
 

@@ -2,11 +2,11 @@
 
 use super::{Archiver, context::ArchiveContext, restore::cut_of};
 use crate::descriptor::fork_of;
-use strata_base::{Epoch, Hlc, ShardId, StreamRole, TableId};
-use strata_engine::tier::{
+use strata_archive::{
     Cut,
-    documents::{ClusterDocument, Lifetime, MemberDocument, ShardDocument, TableDocument},
+    format::documents::{ClusterDocument, Lifetime, MemberDocument, ShardDocument, TableDocument},
 };
+use strata_base::{Epoch, Hlc, ShardId, StreamRole, TableId};
 use strata_node_api::{Catalog, STREAMS_SETTING, Table, TableShard, TableState};
 use strata_raft_group::Start;
 
@@ -146,8 +146,8 @@ impl Archiver {
 mod tests {
     use super::{StreamRole, TableDocument, agrees, follow, note_roles, postpone};
     use TableState::*;
+    use strata_archive::format::documents::ClusterDocument;
     use strata_base::{Hlc, TableId};
-    use strata_engine::tier::documents::ClusterDocument;
     use strata_node_api::{Catalog, Table, TableShard, TableState};
 
     fn empty() -> ClusterDocument {

@@ -25,15 +25,17 @@ use bytes::Bytes;
 use keeper::{Job, Jobs, keeper_of, next_number};
 use log_growth::LogGrowth;
 use std::collections::BTreeMap;
+use strata_archive::{
+    Cut,
+    format::documents::{CheckpointDocument, Document},
+    write::{
+        checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent},
+        log::ArchiveEvent,
+    },
+};
 use strata_base::{
     ShardId, StoreId,
     planted::{Mistake, planted},
-};
-use strata_engine::tier::{
-    Cut,
-    archive::ArchiveEvent,
-    checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent},
-    documents::{CheckpointDocument, Document},
 };
 use strata_node_api::{Answer, CheckpointReport, Checkpointing, ObjectProblem, RefusalClass, ShardOrigin};
 

@@ -11,8 +11,11 @@ use crate::{
     limits,
 };
 use std::collections::BTreeMap;
+use strata_archive::{
+    Entry,
+    write::{checkpoint::CheckpointEvent, log::ArchiveEvent},
+};
 use strata_base::{ShardId, StoreId};
-use strata_engine::tier::{Entry, archive::ArchiveEvent, checkpoint::CheckpointEvent};
 use strata_node_api::{Answer, OrderKind};
 
 impl Archiver {

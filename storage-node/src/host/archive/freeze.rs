@@ -47,11 +47,9 @@ use pacer::{Demand, Pacer};
 use packed::Sizes;
 use schedule::{Policy, Timetable, longest_overdue};
 use std::collections::{BTreeMap, BTreeSet};
+use strata_archive::{Answered, CallId};
 use strata_base::ShardId;
-use strata_engine::{
-    tablet::Access,
-    tier::{Answered, CallId},
-};
+use strata_engine::tablet::Access;
 use strata_node_api::{Frozen, SplitWork};
 use walk::{Action, Context, Walk};
 

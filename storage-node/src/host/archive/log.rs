@@ -9,11 +9,11 @@ use crate::{
     host::{mail::message::Task, shard::ReplicaStatus},
     limits,
 };
-use strata_base::{Hlc, ShardId};
-use strata_engine::tier::{
+use strata_archive::{
     Entry,
-    archive::{ArchiveEffect, ArchiveEvent, Position, Pressure},
+    write::log::{ArchiveEffect, ArchiveEvent, Position, Pressure},
 };
+use strata_base::{Hlc, ShardId};
 
 /// A log read that the archive waits for.
 #[derive(Clone, Copy, Debug)]

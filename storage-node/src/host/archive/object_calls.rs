@@ -6,19 +6,18 @@ use crate::{
     limits,
 };
 use std::collections::{BTreeMap, VecDeque};
-use strata_base::ShardId;
-use strata_engine::{
-    objects::ErrorClass,
-    tier::{
-        Answered, Call, CallId,
-        archive::{ArchiveEvent, archive_missing},
+use strata_archive::{
+    Answered, Call, CallId,
+    restore::{PlannerEvent, fetch::FetchEvent},
+    retention::RetentionEvent,
+    store::ErrorClass,
+    write::{
         checkpoint::CheckpointEvent,
-        fetch::FetchEvent,
+        log::{ArchiveEvent, archive_missing},
         ownership::TakeoverEvent,
-        restore::PlannerEvent,
-        retention::RetentionEvent,
     },
 };
+use strata_base::ShardId;
 use strata_kv::record::Stub;
 
 /// The requests of a node.

@@ -6,14 +6,13 @@ use super::{
 };
 use crate::host::{Effect, HostEvent};
 use std::{collections::BTreeMap, sync::Arc};
+use strata_archive::{
+    format::{documents::ClusterDocument, layout::LifeId},
+    write::log::{Archive, ArchiveEvent, ArchiveMemory, ArchiveSettings, Fence, Position},
+};
 use strata_base::{
     ShardId,
     planted::{Mistake, planted},
-};
-use strata_engine::tier::{
-    archive::{Archive, ArchiveEvent, ArchiveMemory, ArchiveSettings, Fence, Position},
-    documents::ClusterDocument,
-    layout::LifeId,
 };
 use strata_node_api::{ArchiveClaim, ClaimState};
 

@@ -6,7 +6,7 @@
 //!                                                                  └──── agree on n + 1 ◄───┘
 //! ```
 //!
-//! An incarnation that was published passes an audit ([`strata_engine::tier::audit`]) before its claim, too: the bucket may be an older copy, or the
+//! An incarnation that was published passes an audit ([`strata_archive::write::audit`]) before its claim, too: the bucket may be an older copy, or the
 //! volumes may be.
 //!
 //! OWNER cannot be written under a condition: where it names another one although the path was taken, the claim begins anew, which watches that
@@ -33,21 +33,23 @@ use crate::{
 use bytes::Bytes;
 use state::{Doubt, Stage};
 use std::sync::Arc;
+use strata_archive::{
+    Answered, Call, CallId,
+    format::{
+        documents::{ChildDocument, ClusterDocument, Document, LifeDocument, MemberDocument, OwnedIncarnation, Owner, ParentReference},
+        layout::{LifeId, Name},
+    },
+    limits::CHECK_PERIOD_MS,
+    store::{ObjectError, Range, Request},
+    write::{
+        audit::{Audit, Subject, Verdict},
+        log::{ArchiveEvent, Fence},
+        ownership::{Claim, Intent, Refusal, Takeover, TakeoverEffect, TakeoverEvent},
+    },
+};
 use strata_base::{
     ShardId,
     planted::{Mistake, planted},
-};
-use strata_engine::{
-    objects::{ObjectError, Range, Request},
-    tier::{
-        Answered, Call, CallId,
-        archive::{ArchiveEvent, Fence},
-        audit::{Audit, Subject, Verdict},
-        documents::{ChildDocument, ClusterDocument, Document, LifeDocument, MemberDocument, OwnedIncarnation, Owner, ParentReference},
-        layout::{LifeId, Name},
-        limits::CHECK_PERIOD_MS,
-        ownership::{Claim, Intent, Refusal, Takeover, TakeoverEffect, TakeoverEvent},
-    },
 };
 use strata_node_api::{ClaimState, MemberRole};
 

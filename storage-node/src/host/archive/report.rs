@@ -11,8 +11,8 @@ use crate::host::{
     shard::ReplicaStatus,
 };
 use std::collections::BTreeMap;
+use strata_archive::format::layout::LifeId;
 use strata_base::{ShardId, StoreId};
-use strata_engine::tier::layout::LifeId;
 use strata_node_api::{ArchiveReport, ObjectProblem, Problem, ProblemClass, ShardArchive};
 
 impl Archiver {

@@ -31,21 +31,23 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use strata_archive::{
+    Cut, Entry, Place,
+    format::{
+        documents::FileDocument,
+        layout::{Layout, ObjectId},
+    },
+    restore::{
+        Options, Outline, Plan, Planner, PlannerEvent, Selection, Target,
+        fetch::{Fetch, FetchEffect, FetchEvent},
+    },
+    store::ObjectError,
+};
 use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::{
-    objects::ObjectError,
-    tablet::Tablet,
-    tier::{
-        Cut, Entry, Place,
-        documents::FileDocument,
-        fetch::{Fetch, FetchEffect, FetchEvent},
-        layout::{Layout, ObjectId},
-        restore::{Options, Outline, Plan, Planner, PlannerEvent, Selection, Target},
-    },
-};
+use strata_engine::tablet::Tablet;
 use strata_kv::AllCounts;
 use strata_node_api::{Answer, ObjectProblem, RefusalClass, RestoreOrder, RestoreReport, RestoreShard, RestoreState, ShardOrigin};
 use strata_raft_group::Start;

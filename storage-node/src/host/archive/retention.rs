@@ -13,14 +13,12 @@ use super::{Archiver, context::ArchiveContext, object_calls::Requester};
 use crate::host::event::refused;
 use backups::BackupOrders;
 use std::{collections::BTreeMap, sync::Arc};
-use strata_base::ShardId;
-use strata_engine::{
-    objects::ObjectError,
-    tier::{
-        documents::{ClusterDocument, Retention},
-        retention::{Horizon, RetentionEvent, Review, Subject, Sweep},
-    },
+use strata_archive::{
+    format::documents::{ClusterDocument, Retention},
+    retention::{Horizon, RetentionEvent, Review, Subject, Sweep},
+    store::ObjectError,
 };
+use strata_base::ShardId;
 use strata_node_api::{Answer, OrderKind, RefusalClass};
 
 /// How far a node is with what is not needed any more.

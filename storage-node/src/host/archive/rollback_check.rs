@@ -25,13 +25,13 @@ use crate::{
     host::{PeerMessage, shard::ReplicaStatus},
 };
 use std::collections::BTreeMap;
-use strata_base::{ShardId, rfc3339};
-use strata_engine::tier::{
+use strata_archive::{
     Cut,
-    archive::{ArchiveEvent, Fence},
-    layout::Name,
+    format::layout::Name,
     limits::BEAT_PERIOD_MS,
+    write::log::{ArchiveEvent, Fence},
 };
+use strata_base::{ShardId, rfc3339};
 use strata_node_api::{ClaimState, ObjectProblem};
 
 /// Maximum time for which a cluster document waits for comparisons while the archive stands still, in milliseconds: a shard may lack a

@@ -5,11 +5,11 @@
 
 use super::{ArchiveContext, ArchiveView, Archiver};
 use crate::host::shard::ReplicaStatus;
-use strata_base::{Epoch, ShardId};
-use strata_engine::tier::{
+use strata_archive::{
     Cut,
-    documents::{ClusterDocument, ShardDocument, SplitFrom},
+    format::documents::{ClusterDocument, ShardDocument, SplitFrom},
 };
+use strata_base::{Epoch, ShardId};
 use strata_node_api::{Catalog, Split, SplitPoint, SplitWork};
 
 /// Makes a document name the children of the published splits.

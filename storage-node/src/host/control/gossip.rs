@@ -6,8 +6,8 @@ use crate::{
     limits,
     routes::Route,
 };
+use strata_archive::format::layout::LifeId;
 use strata_base::StoreId;
-use strata_engine::tier::layout::LifeId;
 
 impl Control {
     pub(crate) fn gossip<T>(&mut self, cx: &mut ControlContext<'_, T>) {

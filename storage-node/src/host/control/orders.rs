@@ -12,14 +12,12 @@ use crate::{
     limits,
 };
 use std::{collections::BTreeSet, sync::Arc};
+use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::{
     FeatureLevel, StoreId,
     planted::{Mistake, planted},
 };
-use strata_engine::{
-    identity::Membership,
-    tier::documents::{ClusterDocument, Document},
-};
+use strata_engine::identity::Membership;
 use strata_node_api::{Answer, ArchiveClaim, NodeAddress, Order, OrderKind, RefusalClass, ShardOrigin};
 
 impl Control {

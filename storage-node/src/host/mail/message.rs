@@ -11,11 +11,13 @@ use crate::{
 };
 use bytes::Bytes;
 use std::sync::Arc;
-use strata_base::{Epoch, Hlc, PeerId, ShardId, StoreId};
-use strata_engine::{
-    tablet::Tablet,
-    tier::{Answered, Call, Entry, archive::Position, documents::ClusterDocument, log_object::LogPlace},
+use strata_archive::{
+    Answered, Call, Entry,
+    format::{documents::ClusterDocument, log_object::LogPlace},
+    write::log::Position,
 };
+use strata_base::{Epoch, Hlc, PeerId, ShardId, StoreId};
+use strata_engine::tablet::Tablet;
 use strata_kv::record::Stub;
 use strata_node_api::{Answer, ArchiveClaim, MemberChange, OrderKind, ShardOrigin, Table, TableShard};
 

@@ -16,11 +16,11 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
+use strata_archive::{Entry, format::log_object::LogPlace, write::log::Position};
 use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::tier::{Entry, archive::Position, log_object::LogPlace};
 use strata_raft_group::{Committed, Payload};
 
 /// A promise to the archive that waits for its confirmation.
@@ -221,8 +221,9 @@ pub(crate) fn archived_entry(committed: &Committed, hlc: Hlc) -> Entry {
 mod tests {
     use super::*;
     use crate::{descriptor::ReplicaRecord, host::testing::host_over};
+    use strata_archive::format::layout::LifeId;
     use strata_base::{IncarnationId, PeerId};
-    use strata_engine::{log::LogState, tier::layout::LifeId};
+    use strata_engine::log::LogState;
 
     #[test]
     fn the_stored_anchor_keeps_its_format() {

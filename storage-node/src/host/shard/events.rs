@@ -3,8 +3,7 @@
 use super::{
     ShardTurn,
     lifecycle::{damage, divergence, split_child},
-    read::log,
-    read::{barrier::Reading, disk::DiskReadReturn},
+    read::{barrier::Reading, disk::DiskReadReturn, log},
     replica::Replica,
     write::{durability, queue::Queued, trim},
 };
@@ -13,11 +12,9 @@ use crate::{
     limits,
 };
 use std::sync::{Arc, atomic::Ordering};
+use strata_archive::write::log::Position;
 use strata_base::{ShardId, StoreId};
-use strata_engine::{
-    tablet::{Tablet, TabletDigest},
-    tier::archive::Position,
-};
+use strata_engine::tablet::{Tablet, TabletDigest};
 use strata_kv::{change_stream, changes, command::Run};
 use strata_raft_group::Place;
 

@@ -26,6 +26,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::sync::Arc;
+use strata_archive::write::log::Position;
 use strata_base::{
     Hlc, PeerId, ShardId,
     planted::{Mistake, planted},
@@ -33,7 +34,6 @@ use strata_base::{
 use strata_engine::{
     log::{LogState, ReplicaBatch},
     tablet::Tablet,
-    tier::archive::Position,
 };
 use strata_kv::AllCounts;
 use strata_node_api::{Answer, RefusalClass, TableState};

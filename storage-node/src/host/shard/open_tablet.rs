@@ -16,11 +16,11 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
+use strata_archive::{Place, format::documents::ParentReference, restore::ShardPlan};
 use strata_base::ShardId;
 use strata_engine::{
     EngineError,
     tablet::{Tablet, TabletChange, TabletFamily, TabletStore},
-    tier::{Place, documents::ParentReference, restore::ShardPlan},
 };
 use strata_kv::{AllCounts, tiering};
 

@@ -14,8 +14,7 @@ use super::{
     raft::{RaftState, terms::TermHistory},
     read::ReadState,
     status::ReplicaStatus,
-    write::role,
-    write::{WriteState, access_times::Uses, durability, trim},
+    write::{WriteState, access_times::Uses, durability, role, trim},
 };
 use crate::{
     agreement::{Agreed, AgreementKind},
@@ -25,6 +24,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
+use strata_archive::write::log::Position;
 use strata_base::{
     ShardId, SlotRange,
     planted::{Mistake, planted},
@@ -32,7 +32,6 @@ use strata_base::{
 use strata_engine::{
     log::LogState,
     tablet::{Attachment, Tablet},
-    tier::archive::Position,
 };
 use strata_raft_group::RaftGroup;
 

@@ -16,11 +16,12 @@ use crate::{
     host::{HostEvent, env::ReadOnlyLog, node_state::NodeState},
 };
 use std::sync::Arc;
+use strata_archive::write::log::Position;
 use strata_base::{
     PeerId, ShardId,
     planted::{Mistake, planted},
 };
-use strata_engine::{EngineError, log::LogState, tablet::TabletStore, tier::archive::Position};
+use strata_engine::{EngineError, log::LogState, tablet::TabletStore};
 use strata_raft_group::{Configuration, HardState, RaftGroup, Start};
 
 /// The shards that the log knows: table by table, and last those that have left the node. Removes the tablets of all others, which an order or a

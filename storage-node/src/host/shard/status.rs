@@ -15,15 +15,15 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use strata_base::{Hlc, PeerId, ShardId, StoreId};
-use strata_engine::{
-    tablet::Tablet,
-    tier::{
-        archive::Position,
+use strata_archive::{
+    format::{
         documents::{CheckpointDocument, Document},
         log_object::LogPlace,
     },
+    write::log::Position,
 };
+use strata_base::{Hlc, PeerId, ShardId, StoreId};
+use strata_engine::tablet::Tablet;
 use strata_node_api::{Catalog, Recovery, SplitWork};
 
 /// The state that a shard loop publishes.

@@ -12,13 +12,13 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
 };
+use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::{FeatureLevel, ShardId};
 use strata_engine::{
     EngineError,
     identity::Identity,
     log::{LogCheck, LogState, ShardOutline},
     tablet::{RocksTabletStore, TabletFamily, TabletStore},
-    tier::documents::{ClusterDocument, Document},
 };
 use strata_node_api::ArchiveClaim;
 use strata_raft_group::Start;

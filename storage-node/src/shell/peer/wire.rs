@@ -9,11 +9,14 @@ use crate::{
 };
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
-use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
-use strata_engine::{
-    log::sync_history::SyncPoint,
-    tier::{Cut, archive::Fence, layout::LifeId, log_object::LogPlace, retention::Horizon},
+use strata_archive::{
+    Cut,
+    format::{layout::LifeId, log_object::LogPlace},
+    retention::Horizon,
+    write::log::Fence,
 };
+use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
+use strata_engine::log::sync_history::SyncPoint;
 use strata_kv::{ErrorReply, Reply, RequestId, pubsub::Publication, reply_codec};
 use strata_node_api::SplitPoint;
 

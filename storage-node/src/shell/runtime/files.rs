@@ -27,16 +27,16 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
-use strata_base::ShardId;
-use strata_engine::{
-    tablet::{FileChecksums, Tablet, TabletFamily, TabletStore, is_immutable},
-    tier::{
-        checkpoint::LocalFile,
+use strata_archive::{
+    format::{
         documents::{AttachmentDocument, FileDocument},
         layout::ObjectId,
-        verify::SEGMENTS_FILE,
     },
+    verify::SEGMENTS_FILE,
+    write::checkpoint::LocalFile,
 };
+use strata_base::ShardId;
+use strata_engine::tablet::{FileChecksums, Tablet, TabletFamily, TabletStore, is_immutable};
 
 /// The folder of checkpoints on their way to the bucket.
 pub const CHECKPOINTS: &str = "checkpoints";

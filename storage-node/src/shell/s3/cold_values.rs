@@ -20,9 +20,10 @@ use std::{
     sync::{Arc, Mutex, PoisonError, atomic::AtomicU64},
     time::Duration,
 };
-use strata_engine::{
-    objects::{ErrorClass, ObjectError},
-    tier::{Answered, Call, Place, layout::Layout},
+use strata_archive::{
+    Answered, Call, Place,
+    format::layout::Layout,
+    store::{ErrorClass, ObjectError},
 };
 use strata_kv::{
     ErrorReply,

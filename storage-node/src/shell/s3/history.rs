@@ -7,14 +7,13 @@ use crate::{
 };
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use std::time::Duration;
-use strata_base::IncarnationId;
-use strata_engine::tier::{
+use strata_archive::{
     Answered, Call, CallId,
-    documents::ParentReference,
-    history::{Found, History},
-    layout::Layout,
+    format::{documents::ParentReference, layout::Layout},
     limits::RETRY_MS_MIN,
+    read::history::{Found, History},
 };
+use strata_base::IncarnationId;
 use strata_kv::ErrorReply;
 use tokio::sync::Semaphore;
 

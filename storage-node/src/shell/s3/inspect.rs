@@ -3,15 +3,13 @@
 use super::object_stores::ObjectStores;
 use crate::{bridge::segment_rows, shell::runtime::clock::SystemClock};
 use std::time::Duration;
-use strata_engine::{
-    objects::ObjectError,
-    tier::{
-        Answered, Call, CallId, Place,
-        layout::Layout,
-        restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
-        survey::Survey,
-        verify::{Depth, Report, Verifier, VerifyEvent},
-    },
+use strata_archive::{
+    Answered, Call, CallId, Place,
+    format::layout::Layout,
+    read::survey::Survey,
+    restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
+    store::ObjectError,
+    verify::{Depth, Report, Verifier, VerifyEvent},
 };
 use tokio::{task::JoinSet, time::MissedTickBehavior};
 

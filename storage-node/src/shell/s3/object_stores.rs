@@ -10,9 +10,9 @@ use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
 };
-use strata_engine::{
-    objects::{ErrorClass, ObjectError, Objects},
-    tier::{Answered, Call, Place},
+use strata_archive::{
+    Answered, Call, Place,
+    store::{ErrorClass, ObjectError, Objects},
 };
 use strata_telemetry::{child_span, spans};
 use tokio::{runtime::Handle, sync::Semaphore, task::JoinSet};
@@ -159,7 +159,7 @@ fn is_at(place: &Place, store: &config::Archive) -> bool {
 #[cfg(feature = "s3")]
 fn open(settings: &config::Archive, bucket: &str) -> Result<Arc<dyn Objects>, ObjectError> {
     use std::time::Duration;
-    use strata_engine::objects::{S3Objects, S3Settings};
+    use strata_archive::store::{S3Objects, S3Settings};
     Ok(Arc::new(S3Objects::new(S3Settings {
         endpoint: settings.endpoint.clone(),
         region: settings.region.clone(),
@@ -182,7 +182,7 @@ fn open(settings: &config::Archive, bucket: &str) -> Result<Arc<dyn Objects>, Ob
 mod tests {
     use super::*;
     use std::{sync::mpsc::sync_channel, time::Duration};
-    use strata_engine::{objects::Request, tier::CallId};
+    use strata_archive::{CallId, store::Request};
 
     fn stores(runtime: Handle) -> ObjectStores {
         let settings = config::Archive {

@@ -12,6 +12,14 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{error::Error, fs, path::Path, sync::Arc, time::Instant};
+use strata_archive::{
+    Cut,
+    format::{
+        documents::{Document, FileDocument},
+        layout::{Name, ObjectId},
+    },
+    restore::{ShardPlan, Target},
+};
 use strata_base::Hlc;
 use strata_e2e::{
     failure::Failure,
@@ -23,15 +31,7 @@ use strata_e2e::{
     },
     workload::slot::slot_of,
 };
-use strata_engine::{
-    tablet::{RocksSettings, RocksTabletStore, Tablet, TabletChange, TabletFamily, TabletStore},
-    tier::{
-        Cut,
-        documents::{Document, FileDocument},
-        layout::{Name, ObjectId},
-        restore::{ShardPlan, Target},
-    },
-};
+use strata_engine::tablet::{RocksSettings, RocksTabletStore, Tablet, TabletChange, TabletFamily, TabletStore};
 use strata_kv::{AllCounts, Overlay, View, command};
 use strata_node::{
     bridge::{TabletReader, apply_effect},

@@ -16,6 +16,7 @@ use std::{
     process::Command,
     time::Instant,
 };
+use strata_archive::{format::layout::Layout, restore::Target};
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -24,7 +25,6 @@ use strata_e2e::{
         process::{Options, ProcessCluster},
     },
 };
-use strata_engine::tier::{layout::Layout, restore::Target};
 
 /// The row's name.
 pub(crate) const NAME: &str = "bulk_load_vs_set";

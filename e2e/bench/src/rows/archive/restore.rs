@@ -20,6 +20,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
+use strata_archive::restore::Target;
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -30,7 +31,6 @@ use strata_e2e::{
         wait,
     },
 };
-use strata_engine::tier::restore::Target;
 
 /// What the store answers at most, in bytes a second.
 pub(crate) const RATE: u64 = 200_000_000;

@@ -15,6 +15,10 @@ use std::{
     ops::Range,
     time::{Duration, Instant},
 };
+use strata_archive::{
+    Call, CallId,
+    store::{self, Request},
+};
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -27,10 +31,6 @@ use strata_e2e::{
         wait,
     },
     workload::client::{Door, RedisClient},
-};
-use strata_engine::{
-    objects::{self, Request},
-    tier::{Call, CallId},
 };
 
 /// The names of the rows.
@@ -106,7 +106,7 @@ async fn reads(ground: &mut Ground) -> Result<(), Failure> {
     let stub_bytes = tiered.until_cold(COUNT).await?;
     let segment = tiered.store.keys(PATH)?.into_iter().find(|key| key.contains("/seg/"));
     let key = segment.ok_or_else(|| Failure::broken("values are cold, and the bucket has no segment"))?;
-    let request = Request::Get { key, range: objects::Range::From { offset: 0, length: stub_bytes / u64::from(COUNT) } };
+    let request = Request::Get { key, range: store::Range::From { offset: 0, length: stub_bytes / u64::from(COUNT) } };
     let (mut client, stores) = (tiered.client(), tiered.cluster.reader(&tiered.proxy.endpoint()).stores);
     tiered.proxy.set_delay(DELAY);
     let (mut ours, mut raw, mut requests, mut bytes) = (Vec::new(), Vec::new(), 0, 0);

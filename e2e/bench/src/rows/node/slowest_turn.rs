@@ -10,6 +10,7 @@ use crate::{
     tell,
 };
 use std::time::Duration;
+use strata_archive::restore::Target;
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -20,7 +21,6 @@ use strata_e2e::{
         socket, wait,
     },
 };
-use strata_engine::tier::restore::Target;
 
 /// The row's name.
 pub(crate) const NAME: &str = "slowest_turn";

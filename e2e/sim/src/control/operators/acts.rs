@@ -17,9 +17,9 @@ use crate::{
     time::{MILLI, SECOND},
     violation::Check,
 };
+use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::TableId;
 use strata_crds::KVClusterStatus;
-use strata_engine::tier::documents::{ClusterDocument, Document};
 use strata_node::host::Event;
 use strata_node_api::{Answer, Order, OrderKind, RefusalClass};
 use strata_operator::{decision::Act, limits::NODE_DEADLINE, names::ANNOTATION_FINGERPRINT, state::OperatorState};

@@ -8,12 +8,10 @@ use crate::{
     time::{MILLI, SECOND},
 };
 use std::{collections::BTreeMap, sync::Arc};
-use strata_engine::{
-    objects::{ErrorClass, ObjectError, Request, Response, SimulatedObjects},
-    tier::{
-        layout::Layout,
-        restore::{Planner, PlannerEvent},
-    },
+use strata_archive::{
+    format::layout::Layout,
+    restore::{Planner, PlannerEvent},
+    store::{ErrorClass, ObjectError, Request, Response, SimulatedObjects},
 };
 use strata_operator::{
     bucket::{Ask, Finding, Inquiry, Question, document_keys, found, found_document},

@@ -12,17 +12,17 @@ use crate::{
     violation::{Check, Violation},
 };
 use std::collections::BTreeSet;
-use strata_base::{Hlc, ShardId, SlotRange, TableId};
-use strata_engine::{
-    objects::SimulatedObjects,
-    tier::{
-        Call,
+use strata_archive::{
+    Call,
+    format::{
         documents::ParentReference,
-        history::{Found, History},
         layout::Name,
         log_object::{self, LogPlace},
     },
+    read::history::{Found, History},
+    store::SimulatedObjects,
 };
+use strata_base::{Hlc, ShardId, SlotRange, TableId};
 use strata_kv::{
     Reply, StreamId,
     change_stream::{Change, end_of, hlc_before},

@@ -12,7 +12,6 @@ use super::{RocksTablet, sync_folder};
 use crate::{
     EngineError, small_file,
     tablet::{Attachment, Supply, Tablet, TabletFamily},
-    tier::documents::{AttachmentDocument, Document},
 };
 use rocksdb::{DB, ErrorKind, Options};
 use std::{
@@ -21,6 +20,7 @@ use std::{
     os::unix::fs::FileExt,
     path::Path,
 };
+use strata_archive::format::documents::{AttachmentDocument, Document};
 
 const DOCUMENT: &str = "ATTACHMENT";
 

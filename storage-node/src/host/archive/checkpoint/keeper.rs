@@ -17,17 +17,15 @@ use crate::{
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use strata_archive::{
+    Cut,
+    format::documents::{CheckpointDocument, FileDocument},
+    store::ErrorClass,
+    write::checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest, LocalFile},
+};
 use strata_base::{
     ShardId, StoreId,
     planted::{Mistake, planted},
-};
-use strata_engine::{
-    objects::ErrorClass,
-    tier::{
-        Cut,
-        checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest, LocalFile},
-        documents::{CheckpointDocument, FileDocument},
-    },
 };
 use strata_node_api::{Checkpointing, ObjectProblem};
 

@@ -10,9 +10,10 @@ use super::{
 use crate::{host::shard::request_of, limits};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
-use strata_engine::{
-    objects::{ObjectError, Response},
-    tier::{Answered, Call, CallId, Place, layout::Layout},
+use strata_archive::{
+    Answered, Call, CallId, Place,
+    format::layout::Layout,
+    store::{ObjectError, Response},
 };
 use strata_kv::tiering::{Segment, Uploaded, Wanted};
 

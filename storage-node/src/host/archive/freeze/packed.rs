@@ -3,13 +3,11 @@
 use crate::{bridge::ViewReader, limits};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use strata_engine::{
-    tablet::TabletRead,
-    tier::{
-        limits::PART_BYTES,
-        segment::{FramePlace, SegmentWriter},
-    },
+use strata_archive::{
+    format::segment::{FramePlace, SegmentWriter},
+    limits::PART_BYTES,
 };
+use strata_engine::tablet::TabletRead;
 use strata_kv::{
     record::{Record, Stub},
     tiering::{self, Live, Search, Segment, Uploaded},

@@ -2,16 +2,14 @@
 
 use super::{upload::describe, walk::Context};
 use std::collections::{BTreeMap, VecDeque};
+use strata_archive::{
+    Answered,
+    format::layout::{Layout, Name, ObjectId},
+    store::{Request, Response},
+};
 use strata_base::{
     ShardId,
     planted::{Mistake, planted},
-};
-use strata_engine::{
-    objects::{Request, Response},
-    tier::{
-        Answered,
-        layout::{Layout, Name, ObjectId},
-    },
 };
 use strata_kv::tiering::Segment;
 

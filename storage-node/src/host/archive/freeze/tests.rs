@@ -3,7 +3,7 @@
 mod node;
 
 use node::{Node, TICK_MILLIS, ranged_bytes};
-use strata_engine::objects::Request;
+use strata_archive::store::Request;
 
 const KIB: usize = 1 << 10;
 const MIB: u64 = 1 << 20;

@@ -2,9 +2,9 @@
 
 use crate::limits;
 use bytes::Bytes;
-use strata_engine::{
-    objects::{ObjectError, Range, Request, Response},
-    tier::Answered,
+use strata_archive::{
+    Answered,
+    store::{ObjectError, Range, Request, Response},
 };
 
 /// How much of a segment's end is read back, in bytes.

@@ -25,17 +25,15 @@ use std::{
     mem::take,
     sync::Arc,
 };
+use strata_archive::{
+    Answered, Call, CallId, Place,
+    format::layout::{Layout, Name, ObjectId},
+    retention::Horizon,
+    store::Request,
+};
 use strata_base::{
     Hlc, IncarnationId, ShardId,
     planted::{Mistake, planted},
-};
-use strata_engine::{
-    objects::Request,
-    tier::{
-        Answered, Call, CallId, Place,
-        layout::{Layout, Name, ObjectId},
-        retention::Horizon,
-    },
 };
 use strata_kv::tiering::{Search, Segment, Uploaded};
 

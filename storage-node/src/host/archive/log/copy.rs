@@ -11,12 +11,12 @@ use crate::{
     },
 };
 use std::collections::BTreeMap;
-use strata_base::ShardId;
-use strata_engine::tier::{
+use strata_archive::{
     Answered, CallId,
-    documents::ParentReference,
+    format::documents::ParentReference,
     verify::{ArchivedShard, CopyCheck},
 };
+use strata_base::ShardId;
 
 fn archived_shards<T>(cx: &ArchiveContext<'_, T>) -> BTreeMap<ShardId, ArchivedShard> {
     let archived = |replica: &ReplicaStatus| {

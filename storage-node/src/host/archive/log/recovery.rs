@@ -9,19 +9,17 @@ use crate::{
     },
 };
 use std::collections::{BTreeMap, BTreeSet};
+use strata_archive::{
+    Answered, CallId,
+    format::documents::ParentReference,
+    read::tail::{Tail, TailReader, TailRequest},
+    restore::fetch::{Fetch, FetchEffect, FetchEvent},
+    store::ObjectError,
+    write::log::Position,
+};
 use strata_base::{
     ShardId,
     planted::{Mistake, planted},
-};
-use strata_engine::{
-    objects::ObjectError,
-    tier::{
-        Answered, CallId,
-        archive::Position,
-        documents::ParentReference,
-        fetch::{Fetch, FetchEffect, FetchEvent},
-        tail::{Tail, TailReader, TailRequest},
-    },
 };
 
 /// The survivors that wait for the archiver.

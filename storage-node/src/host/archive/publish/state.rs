@@ -2,15 +2,14 @@
 
 use crate::{host::HeardSighting, limits};
 use std::sync::Arc;
-use strata_engine::{
-    objects::ObjectError,
-    tier::{
-        CallId,
-        archive::Fence,
+use strata_archive::{
+    CallId,
+    format::{documents::ClusterDocument, layout::LifeId},
+    limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED},
+    store::ObjectError,
+    write::{
         audit::{Audit, Finding},
-        documents::ClusterDocument,
-        layout::LifeId,
-        limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED},
+        log::Fence,
         ownership::{Sighting, Takeover},
     },
 };

@@ -8,19 +8,19 @@ use crate::{
         testing::{add_bucket, host_with_voters},
     },
 };
-use strata_base::{Hlc, IncarnationId, StoreId};
-use strata_engine::{
-    identity::Membership,
-    objects::{ErrorClass, MemoryObjects, ObjectError, Request, SimulatedObjects},
-    tier::{
-        Cut, Entry, Place,
-        archive::WhenFull,
+use strata_archive::{
+    Cut, Entry, Place,
+    format::{
         documents::Beat,
         layout::Layout,
-        limits::{COPY_PATIENCE_MS, COPY_REPAIR_MS, WATCH_PERIOD_MS},
         log_object::{self, LogPlace, Run},
     },
+    limits::{COPY_PATIENCE_MS, COPY_REPAIR_MS, WATCH_PERIOD_MS},
+    store::{ErrorClass, MemoryObjects, ObjectError, Request, SimulatedObjects},
+    write::log::WhenFull,
 };
+use strata_base::{Hlc, IncarnationId, StoreId};
+use strata_engine::identity::Membership;
 use strata_node_api::ArchiveClaim;
 
 const INCARNATION: IncarnationId = IncarnationId(2);
@@ -34,7 +34,7 @@ fn layout() -> Layout {
 }
 
 fn first() -> ClusterDocument {
-    let text = include_str!("../../../../engine/testdata/format/v1/cluster.json");
+    let text = include_str!("../../../../archive/testdata/format/v1/cluster.json");
     ClusterDocument { parent: None, ..ClusterDocument::decode(text.as_bytes()).expect("it is a fixture") }
 }
 

@@ -8,8 +8,8 @@ use crate::{
     },
     routes::Route,
 };
+use strata_archive::{limits::PART_BYTES, write::log::WhenFull};
 use strata_base::{IncarnationId, SlotRange, StoreId, TableId};
-use strata_engine::tier::{archive::WhenFull, limits::PART_BYTES};
 use strata_node_api::ArchivePlace;
 
 fn tier() -> TierSettings {

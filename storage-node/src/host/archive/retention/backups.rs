@@ -6,8 +6,8 @@ use crate::host::{
     event::refused,
 };
 use std::collections::BTreeMap;
+use strata_archive::format::documents::{Backup, ClusterDocument, Retention};
 use strata_base::ShardId;
-use strata_engine::tier::documents::{Backup, ClusterDocument, Retention};
 use strata_node_api::{Answer, RecordedBackup, RefusalClass};
 
 /// What was ordered and is not published yet. Both parts are bounded by what a document may record.

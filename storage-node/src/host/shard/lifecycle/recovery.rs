@@ -20,14 +20,12 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
+use strata_archive::{Cut, Entry, read::tail::Numbered};
 use strata_base::{
     Epoch, Hlc, TableId,
     planted::{Mistake, planted},
 };
-use strata_engine::{
-    tablet::{TabletChange, TabletFamily},
-    tier::{Cut, Entry, tail::Numbered},
-};
+use strata_engine::tablet::{TabletChange, TabletFamily};
 use strata_node_api::{Answer, Catalog, Recovery, RefusalClass, Survivor};
 use strata_raft_group::Place;
 

@@ -94,7 +94,7 @@ impl<T> Replica<T> {
                 Ok(found) => comparison = found,
                 Err(reason) => return self.stop(cx, reason),
             }
-            archived.extend(for_archive.map(|entry| strata_engine::tier::Entry { hlc: applied.hlc, ..entry }));
+            archived.extend(for_archive.map(|entry| strata_archive::Entry { hlc: applied.hlc, ..entry }));
         }
         if changes.iter().any(frees_space) {
             self.raft.shrinks_until_tick = cx.env.tick + limits::FLUSH_TICKS_MAX;

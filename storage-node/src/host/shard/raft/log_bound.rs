@@ -16,7 +16,7 @@ use crate::host::{
         status::{Usage, first_checkpoint::awaits_first_checkpoint},
     },
 };
-use strata_engine::tier::archive::WhenFull;
+use strata_archive::write::log::WhenFull;
 
 impl<T> Shared<T> {
     /// Whether writes that grow data are refused because the local log is full.
@@ -93,11 +93,9 @@ mod tests {
             testing::{add_bucket, host_over},
         },
     };
+    use strata_archive::{Place, format::layout::Layout, limits::PART_BYTES, write::log::Position};
     use strata_base::{Hlc, PeerId, ShardId};
-    use strata_engine::{
-        log::LogState,
-        tier::{Place, archive::Position, layout::Layout, limits::PART_BYTES},
-    };
+    use strata_engine::log::LogState;
     use strata_raft_group::Start;
 
     const GIB: u64 = 1 << 30;

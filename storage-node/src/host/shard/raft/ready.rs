@@ -129,8 +129,8 @@ impl<T> Replica<T> {
 mod tests {
     use super::*;
     use crate::{descriptor::ReplicaRecord, host::testing::host_over};
+    use strata_archive::write::log::Position;
     use strata_base::{Hlc, PeerId};
-    use strata_engine::tier::archive::Position;
 
     #[test]
     fn a_log_that_a_snapshot_began_writes_down_how_far_it_is_archived() {

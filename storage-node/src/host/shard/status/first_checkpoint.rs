@@ -10,13 +10,13 @@
 
 use super::ReplicaStatus;
 use crate::{host::archive_state::ArchiveState, limits};
+use strata_archive::{
+    format::documents::ClusterDocument,
+    write::log::{ArchiveEvent, Position},
+};
 use strata_base::{
     ShardId,
     planted::{Mistake, planted},
-};
-use strata_engine::tier::{
-    archive::{ArchiveEvent, Position},
-    documents::ClusterDocument,
 };
 use strata_raft_group::Start;
 

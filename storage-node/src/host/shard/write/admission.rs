@@ -2,8 +2,8 @@
 
 use super::prefetch::Purpose;
 use crate::host::shard::context::LoopContext;
+use strata_archive::write::log::Fence;
 use strata_base::planted::{Mistake, planted};
-use strata_engine::tier::archive::Fence;
 use strata_kv::{ErrorReply, command::Spec, script::Shortage};
 
 impl<T> LoopContext<'_, T> {

@@ -15,14 +15,12 @@ use crate::{
     },
 };
 use bytes::Bytes;
+use strata_archive::limits::{CLOCK_ERROR_MS, STREAM_HEARTBEAT_MS};
 use strata_base::{
     Hlc, StreamRole,
     planted::{Mistake, planted},
 };
-use strata_engine::{
-    tablet::{TabletChange, TabletFamily},
-    tier::limits::{CLOCK_ERROR_MS, STREAM_HEARTBEAT_MS},
-};
+use strata_engine::tablet::{TabletChange, TabletFamily};
 use strata_kv::change_stream::{Role, State, Wanted};
 use strata_node_api::{MirrorReport, StreamReport, TableState};
 

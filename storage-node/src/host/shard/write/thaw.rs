@@ -22,15 +22,13 @@ use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering::Relaxed},
 };
-use strata_base::{IncarnationId, ShardId};
-use strata_engine::{
-    objects::{Range, Request, Response},
-    tier::{
-        Answered, Call, CallId, Place,
-        layout::{Layout, Name, ObjectId},
-        shares::Shares,
-    },
+use strata_archive::{
+    Answered, Call, CallId, Place,
+    format::layout::{Layout, Name, ObjectId},
+    shares::Shares,
+    store::{Range, Request, Response},
 };
+use strata_base::{IncarnationId, ShardId};
 use strata_kv::{
     ReadError,
     record::Stub,

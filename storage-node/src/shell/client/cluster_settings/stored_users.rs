@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use std::{fs, io, path::Path};
-use strata_engine::{small_file, tier::documents::Digest};
+use strata_archive::format::documents::Digest;
+use strata_engine::small_file;
 use strata_kv::acl::Users;
 
 /// The name of their file.

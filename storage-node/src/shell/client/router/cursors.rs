@@ -15,8 +15,8 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
+use strata_archive::read::history::{Found, History};
 use strata_base::{Hlc, SlotRange, TableId};
-use strata_engine::tier::history::{Found, History};
 use strata_kv::{ErrorReply, Reply, StreamId, change_stream::OFF, session::Port};
 use tokio::{
     sync::Semaphore,

@@ -13,11 +13,9 @@ use std::{
     sync::{Arc, Weak},
     thread::{Builder, JoinHandle},
 };
+use strata_archive::{Entry, shares::Shares};
 use strata_base::ShardId;
-use strata_engine::{
-    tablet::Tablet,
-    tier::{Entry, shares::Shares},
-};
+use strata_engine::tablet::Tablet;
 
 /// A write takes no further entry once it has this many bytes. Small effects take several times their size once they are decoded.
 const WRITE_BYTES: u64 = 512 << 10;
@@ -105,8 +103,9 @@ mod tests {
     use super::*;
     use bytes::Bytes;
     use std::ops::RangeInclusive;
+    use strata_archive::limits::ENTRY_OVERHEAD_BYTES;
     use strata_base::Hlc;
-    use strata_engine::{tablet::MemoryTablet, tier::limits::ENTRY_OVERHEAD_BYTES};
+    use strata_engine::tablet::MemoryTablet;
 
     fn entries(indexes: RangeInclusive<u64>) -> Vec<Entry> {
         indexes.map(|index| Entry { index, term: 1, hlc: Hlc::ZERO, payload: Bytes::new() }).collect()

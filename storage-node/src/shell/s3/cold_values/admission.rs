@@ -4,7 +4,7 @@
 use crate::memory::{Account, Purpose, Reservation};
 use bytes::Bytes;
 use std::sync::Arc;
-use strata_engine::tier::shares::Shares;
+use strata_archive::shares::Shares;
 use strata_kv::ErrorReply;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

@@ -4,9 +4,9 @@
 use crate::limits;
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use std::time::Duration;
-use strata_engine::{
-    objects::{Range, Request},
-    tier::Answered,
+use strata_archive::{
+    Answered,
+    store::{Range, Request},
 };
 use tokio::{sync::Semaphore, time::timeout};
 
@@ -51,7 +51,7 @@ pub(super) async fn hedged<F: Future<Output = Answered>>(patience: Duration, spa
 mod tests {
     use super::*;
     use std::{cell::Cell, future::pending};
-    use strata_engine::objects::{ErrorClass, ObjectError, Response};
+    use strata_archive::store::{ErrorClass, ObjectError, Response};
 
     /// Plays requests that stall (`s`), fail (`f`) or are answered (`a`). Returns whether there was an answer, and how many were sent.
     async fn play(script: &str, spare: usize, deadline: Duration) -> (bool, usize) {

@@ -5,7 +5,7 @@ use std::{
     collections::VecDeque,
     sync::{Mutex, PoisonError},
 };
-use strata_engine::{objects::Request, tier::Answered};
+use strata_archive::{Answered, store::Request};
 use strata_telemetry::{root_span, spans};
 use tracing::{Instrument, Span};
 

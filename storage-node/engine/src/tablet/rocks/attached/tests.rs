@@ -1,18 +1,18 @@
 //! With any of its files absent, a tablet answers like the whole one or names an absent file.
 
 use super::*;
-use crate::{
-    tablet::{MemoryTablet, RocksSettings, RocksTabletStore, TabletChange, TabletDigest, TabletRead, TabletStore, is_immutable},
-    tier::{
-        Place,
-        documents::{FileDocument, ParentReference},
-        layout::{Layout, ObjectId},
-    },
-};
+use crate::tablet::{MemoryTablet, RocksSettings, RocksTabletStore, TabletChange, TabletDigest, TabletRead, TabletStore, is_immutable};
 use bytes::Bytes;
 use fastrand::Rng;
 use proptest::prelude::*;
 use std::{ops::ControlFlow, path::PathBuf, sync::Arc};
+use strata_archive::{
+    Place,
+    format::{
+        documents::{FileDocument, ParentReference},
+        layout::{Layout, ObjectId},
+    },
+};
 use strata_base::{IncarnationId, ShardId};
 
 const SETTINGS: RocksSettings =
@@ -177,6 +177,7 @@ fn with_its_last_file_a_tablet_compacts_again_and_reopens_as_an_ordinary_one() {
 
 #[test]
 fn the_first_version_of_the_list_is_read() {
-    let document = AttachmentDocument::decode(include_bytes!("../../../../testdata/format/v1/attachment.json")).expect("it decodes");
+    let document =
+        AttachmentDocument::decode(include_bytes!("../../../../../archive/testdata/format/v1/attachment.json")).expect("it decodes");
     assert_eq!((document.source.path.path(), &document.files[0].name[..]), ("shop/orders", "000012.sst"));
 }

@@ -18,20 +18,22 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
     mpsc::sync_channel,
 };
+use strata_archive::{
+    Call, CallId, Place,
+    format::{
+        documents::{ClusterDocument, Document, LifeDocument, Owner},
+        layout::{Layout, LifeId, Name, ObjectId},
+        segment::{FramePlace, SegmentWriter},
+    },
+    limits::PART_BYTES,
+    store::{ErrorClass, MemoryObjects, ObjectError, Range, Request, Response, SimulatedObjects},
+    write::log::WhenFull,
+};
 use strata_base::{Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::{
     EngineError,
     identity::Membership,
-    objects::{ErrorClass, MemoryObjects, ObjectError, Range, Request, Response, SimulatedObjects},
     tablet::{MemoryTabletStore, MomentReader, Tablet, TabletFamily, TabletMoment, TabletRead, TabletVisitor},
-    tier::{
-        Call, CallId, Place,
-        archive::WhenFull,
-        documents::{ClusterDocument, Document, LifeDocument, Owner},
-        layout::{Layout, LifeId, Name, ObjectId},
-        limits::PART_BYTES,
-        segment::{FramePlace, SegmentWriter},
-    },
 };
 use strata_kv::{
     AllCounts, Overlay, View, command,
@@ -86,7 +88,7 @@ fn bucket_of(first: ClusterDocument, life: LifeId) -> MemoryObjects {
 impl Node {
     /// A node of a restored cluster, with shards that are numbered from 1.
     pub(super) fn new(shards: u64, cold_after_ms: Option<u64>) -> Node {
-        let text = include_str!("../../../../../engine/testdata/format/v1/cluster.json");
+        let text = include_str!("../../../../../archive/testdata/format/v1/cluster.json");
         let first = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
         let (cluster, incarnation) = (first.cluster.clone(), first.incarnation);
         let mut host = host_with_voters(1);

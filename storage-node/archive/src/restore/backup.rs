@@ -1,0 +1,89 @@
+//! Plans that rest on a recorded backup.
+
+use super::{
+    Options, PlanError, Step, Target,
+    shard::{Scope, contiguous},
+};
+use crate::{
+    format::{
+        documents::{Backup, CheckpointDocument},
+        layout::Name,
+    },
+    limits::CLOCK_ERROR_MS,
+    read::{
+        lineage::{self, LineageError, Stretch},
+        survey::{IncarnationSurvey, Lost, Survey},
+    },
+};
+use strata_base::Hlc;
+
+impl From<&Backup> for Target {
+    fn from(backup: &Backup) -> Target {
+        Target::Backup { checkpoints: backup.checkpoints.clone(), until_ms: backup.time_ms }
+    }
+}
+
+impl Target {
+    /// The record of the backup that it means.
+    pub(super) fn backup_in<'a>(&self, found: &'a IncarnationSurvey) -> Option<&'a Backup> {
+        let Target::Backup { until_ms, .. } = self else { return None };
+        found.backups().iter().find(|backup| backup.time_ms == *until_ms)
+    }
+}
+
+/// The newest backup of a name below the path, and the options that choose its incarnation.
+pub(super) fn resolve(survey: &Survey, name: &str, options: &Options) -> Result<(Target, Options), PlanError> {
+    let is_meant = |at| survey.is_here(at) && options.incarnation.is_none_or(|wanted| wanted == at.incarnation);
+    let incarnations = survey.incarnations.iter().filter(|(at, _)| is_meant(at));
+    let backups = incarnations.flat_map(|(at, found)| found.backups().iter().map(|backup| (at.incarnation, backup)));
+    if let Some((incarnation, backup)) = backups.filter(|(_, backup)| backup.name == name).max_by_key(|(_, backup)| backup.time_ms) {
+        return Ok((backup.into(), Options { incarnation: Some(incarnation), ..options.clone() }));
+    }
+    match lineage::choose(survey, options.incarnation) {
+        Ok(_) | Err(LineageError::AmbiguousLineage { .. }) => {
+            Err(PlanError::NoSuchBackup { name: name.to_owned(), path: survey.layout.path().to_owned() })
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+impl Scope<'_> {
+    /// The record of the backup that is the target, and where it lies.
+    pub(super) fn recorded(&self) -> Option<(&Stretch, &IncarnationSurvey, &Backup)> {
+        let own = self.past.last()?;
+        let found = self.survey.incarnations.get(&own.at)?;
+        Some((own, found, self.target.backup_in(found)?))
+    }
+
+    /// The newest checkpoint that only a backup keeps, if its log reaches a cut that was planned before: `last`, or the origin of a child.
+    pub(super) fn held_base(&self, pieces: &[Step], until: Hlc, last: u64) -> Option<(&Stretch, &CheckpointDocument)> {
+        self.past.iter().rev().find_map(|stretch| {
+            let cut = last.min(stretch.until);
+            let held = &self.survey.incarnations.get(&stretch.at)?.held.checkpoints;
+            let mut documents = held.range((stretch.shard, 0)..=(stretch.shard, u64::MAX)).filter_map(|(_, document)| document.as_ref());
+            let base = documents.rfind(|document| document.at.hlc <= until && document.at.index <= cut)?;
+            let reached = contiguous(pieces, base.at.index).0.last().map_or(base.at.index, |step| step.to);
+            (reached >= cut).then_some((stretch, base))
+        })
+    }
+
+    /// Refuses a backup whose held log is not whole.
+    pub(super) fn check_held_log(&self) -> Result<(), PlanError> {
+        let Some((own, found, backup)) = self.recorded() else { return Ok(()) };
+        let lost = backup.log_objects().find(|object| !matches!(found.held.log.get(object), Some(Some(_))));
+        lost.map_or(Ok(()), |(life, seq)| Err(self.unreadable(&own.at, Name::Log(own.at.incarnation, life, seq))))
+    }
+
+    /// Whether log objects were made after the backup was complete, so that their loss does not matter.
+    pub(super) fn is_after_backup(&self, lost: &Lost) -> bool {
+        self.recorded().is_some_and(|(.., backup)| lost.made_before.millis() > backup.recorded_ms + CLOCK_ERROR_MS)
+    }
+
+    /// Whether the log ends at `reached` only because what followed the backup was trimmed.
+    pub(super) fn ends_with_backup(&self, pieces: &[Step], reached: u64) -> bool {
+        self.recorded().is_some_and(|(_, found, backup)| {
+            let is_trimmed = found.newest().is_some_and(|newest| backup.time_ms < newest.floor_ms());
+            is_trimmed && pieces.iter().all(|piece| piece.from <= reached || piece.run.first_hlc.millis() > backup.time_ms)
+        })
+    }
+}

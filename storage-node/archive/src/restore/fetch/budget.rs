@@ -1,0 +1,162 @@
+//! The memory of a fetch, and which request gets it next.
+//!
+//! Runs arrive in any order and are applied in one. So reading ahead leaves a quarter of the budget to the runs that shards wait for. If even that
+//! is too little, one request at a time exceeds the budget.
+
+use super::{Ask, Fetch, FileFetch, log};
+use crate::{
+    Entry,
+    limits::{FETCH_BYTES_MAX, FETCH_TAIL_BYTES},
+};
+
+/// The size of a decoded entry beside its run. For tiny entries it is more than the run itself.
+pub(super) const DECODED_ENTRY_BYTES: u64 = size_of::<Entry>() as u64;
+
+impl Ask {
+    /// The memory that its answer takes.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        match self {
+            Ask::Part { length, .. } | Ask::Tail { length, .. } => *length,
+            Ask::Run { run, .. } => run.length + (run.last - run.first + 1) * DECODED_ENTRY_BYTES,
+        }
+    }
+}
+
+impl Fetch {
+    /// The same fetch with a budget of at most so many bytes.
+    #[must_use]
+    pub fn within(mut self, memory_bytes: u64) -> Fetch {
+        self.held_bytes_max = memory_bytes.clamp(2 * FETCH_TAIL_BYTES, FETCH_BYTES_MAX);
+        self
+    }
+
+    /// The size of all that was asked for, and is not yet written or applied.
+    pub fn memory_bytes(&self) -> u64 {
+        self.held_bytes
+    }
+
+    /// Runs that have to wait do so in the order of their entries, whichever footer came first.
+    pub(super) fn queue_runs(&mut self, runs: Vec<Ask>) {
+        let must_wait = !self.queue.is_empty() && !runs.is_empty();
+        self.queue.extend(runs);
+        if must_wait {
+            let order = |ask: &Ask| if let Ask::Run { run, slot, .. } = ask { Some((run.first_hlc, *slot)) } else { None };
+            self.queue.make_contiguous().sort_by_key(order);
+        }
+    }
+
+    /// The next request that may be sent now.
+    pub(super) fn take_next(&mut self) -> Option<Ask> {
+        let Some(first) = self.queue.front() else { return self.next_log_object() };
+        if self.may_read_ahead(first.memory_bytes()) {
+            return self.queue.pop_front();
+        }
+        let is_busy = self.calls.len() > 0
+            || self.shards.values().any(|shard| shard.applying.is_some() && shard.opened)
+            || self.files.values().any(FileFetch::is_writing);
+        // The queue can be long, and awaited runs are near its front. Only the last event before a standstill searches all of it.
+        let searched = if is_busy { self.shards.len() + 1 } else { self.queue.len() };
+        let place = self.queue.iter().take(searched).position(|ask| self.is_awaited(ask))?;
+        let fits = self.held_bytes + self.queue[place].memory_bytes() <= self.held_bytes_max;
+        if fits || !is_busy { self.queue.remove(place) } else { None }
+    }
+
+    fn may_read_ahead(&self, bytes: u64) -> bool {
+        self.held_bytes + bytes <= self.held_bytes_max / 4 * 3
+    }
+
+    /// Whether its answer can be used without any other.
+    fn is_awaited(&self, ask: &Ask) -> bool {
+        match ask {
+            Ask::Part { .. } | Ask::Tail { .. } => true,
+            Ask::Run { shard, slot, .. } => self.shards.get(shard).is_some_and(|shard| shard.opened && shard.log.is_next_to_apply(*slot)),
+        }
+    }
+
+    fn next_log_object(&mut self) -> Option<Ask> {
+        let fits = self.may_read_ahead(FETCH_TAIL_BYTES);
+        let at = log::next_object(self.shards.values().map(|shard| &shard.log)).filter(|_| fits)?;
+        let (mut object, mut slots) = (None, Vec::new());
+        for (id, shard) in self.shards.iter_mut().filter(|(_, shard)| shard.log.next_object() == Some(at)) {
+            let (same, slot) = shard.log.ask()?;
+            object = Some(same);
+            slots.push((*id, slot));
+        }
+        Some(Ask::Tail { object: object?, length: FETCH_TAIL_BYTES, slots })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        limits::PART_BYTES,
+        restore::{
+            Options, Target,
+            fetch::{FetchEffect, FetchEvent},
+        },
+        store::SimulatedObjects,
+        testing::{World, cut, entry},
+    };
+    use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+    const BUDGET: u64 = 2 << 20;
+    const OBJECTS: u64 = 12;
+
+    /// Each shard has a checkpoint of its first entry, and a run in each object.
+    fn world(shards: u64, run_entries: u64, payload_bytes: usize) -> World {
+        let (world, payload) = (World::new(&[(1, None)]), "x".repeat(payload_bytes));
+        world.put_cluster(1, None, &[1], &Vec::from_iter((0..shards).map(|shard| (shard, None, Vec::new()))));
+        for seq in 0..OBJECTS {
+            let run = Vec::from_iter((seq * run_entries + 1..=(seq + 1) * run_entries).map(|index| entry(index, index * 1_000, &payload)));
+            world.put_log(1, 1, seq, &Vec::from_iter((0..shards).map(|shard| (shard, 0, run.clone()))));
+        }
+        for shard in 0..shards {
+            world.put_checkpoint(1, shard, 0, cut(0, 1));
+        }
+        world
+    }
+
+    /// Restores beside a store that answers the newest request first, and a disk that works only while no request is left. Returns the peak of
+    /// the bytes that were read and not applied.
+    fn peak_bytes(shards: u64, run_entries: u64, payload_bytes: usize) -> u64 {
+        let world = world(shards, run_entries, payload_bytes);
+        let plan = world.plan(Target::Latest, Options::default()).0.expect("it is whole");
+        let mut applied = BTreeMap::from_iter(plan.shards.iter().map(|shard| (shard.shard, 1_u64)));
+        let mut fetch = Fetch::new(&plan, &applied.keys().copied().collect(), &BTreeSet::new(), PART_BYTES).within(BUDGET);
+        let (mut events, mut peak) = (VecDeque::from([(FetchEvent::Tick, 0_u64)]), 0);
+        while let Some((event, _)) = events.pop_front() {
+            for effect in fetch.step(0, event) {
+                match effect {
+                    FetchEffect::Call(call) => {
+                        let response = world.bucket.answer(0, call.request).result.expect("it is there");
+                        let bytes = response.size();
+                        events.push_front((FetchEvent::Answered { id: call.id, answered: Ok(response) }, bytes));
+                    }
+                    FetchEffect::WriteFile { object, offset, .. } => events.push_back((FetchEvent::Written { object, offset }, 0)),
+                    FetchEffect::FinishFile { object } => events.push_back((FetchEvent::Finished { object }, 0)),
+                    FetchEffect::Apply { shard, entries } => {
+                        let (count, index) = (entries.len() as u64, entries[entries.len() - 1].index);
+                        assert_eq!(applied.insert(shard, index), Some(index - count));
+                        events.push_back((FetchEvent::Applied { shard, index }, count * (DECODED_ENTRY_BYTES + payload_bytes as u64)));
+                    }
+                    FetchEffect::FilesReady { .. } | FetchEffect::ShardReady { .. } | FetchEffect::Failed { .. } => {}
+                }
+            }
+            assert!(events.iter().map(|(_, bytes)| bytes).sum::<u64>() <= fetch.memory_bytes(), "all that is in flight is counted");
+            peak = fetch.memory_bytes().max(peak);
+        }
+        assert!(applied.values().all(|index| *index == OBJECTS * run_entries), "{applied:?}");
+        assert_eq!(fetch.memory_bytes(), 0);
+        peak
+    }
+
+    #[test]
+    fn a_fetch_ends_and_holds_its_budget_and_one_run_at_most() {
+        for (shards, run_entries, payload_bytes) in [(1, 40, 20_000), (1, 12_000, 4), (1, 1, 3 << 20), (64, 1, 20_000), (8, 1, 500_000)] {
+            let peak = peak_bytes(shards, run_entries, payload_bytes);
+            let run_bytes = run_entries * (payload_bytes as u64 + 2 * DECODED_ENTRY_BYTES);
+            assert!(peak <= BUDGET + run_bytes, "{peak} bytes for {shards} shards with entries of {payload_bytes}");
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! Retention: what of an archive nobody can restore any more, and its removal.
+//!
+//! ```text
+//! a floor ─► review ─► what is kept ─► agreed, as a part of cluster/<n> ─► sweep: deletes what is not kept
+//! ```
+//!
+//! The floor is the earliest moment that must stay restorable. Of each shard the newest checkpoint at or below it is kept, with all that follow; and of each life the
+//! log from the first object that one of these still needs. Before these, only the checkpoints of backups stay, with the log from them to the backup's moment.
+//!
+//! Why nothing is deleted that somebody needs:
+//! - A document says what is kept before anything is deleted, and each says at least as much as those before it: whoever acts by an older one deletes less.
+//! - A checkpoint names files of its own and of the one before it, and no others. So what the first one that is kept does not name, none after it will.
+//! - A log object goes only if checkpoints hold all of its entries.
+//! - A backup is recorded only while all that it needs is kept without it.
+//! - What cannot be read keeps all that it might name.
+//!
+//! So a DELETE may be late, repeated, or sent by somebody who does not lead any more. No safety rests on clocks, lists or conditions.
+//!
+//! Not done here, and why: parents of a restored cluster stay whole, since its cold values may lie there.
+
+mod held;
+mod horizon;
+mod review;
+mod sweep;
+
+pub use horizon::Horizon;
+pub use review::{Review, Subject};
+pub use sweep::Sweep;
+
+use crate::{Answered, CallId};
+
+/// What happened.
+#[derive(Clone, Debug)]
+pub enum RetentionEvent {
+    /// Begin, or time passed. At least every 100 ms while a request failed.
+    Tick,
+    /// The store answered.
+    Answered {
+        /// Which call.
+        id: CallId,
+        /// What it said.
+        answered: Answered,
+    },
+}
+
+#[cfg(test)]
+mod age_tests;
+#[cfg(test)]
+mod backup_tests;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,127 @@
+//! Looks for the files and segments of checkpoints, by lists where that is cheaper than a read for each.
+
+use super::{RowDecoder, SEGMENTS_FILE, SegmentRow};
+use crate::{
+    Place,
+    format::{
+        documents::CheckpointDocument,
+        layout::{Name, ObjectId},
+        segment,
+    },
+    limits::{READS_PER_LIST, SURVEY_CALLS_MAX, WANTED_OBJECTS_MAX},
+    read::survey::Source,
+    store::{Request, Response},
+    task::Reader,
+};
+use futures_util::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use strata_base::{Hlc, ShardId};
+
+struct Wanted {
+    shard: ShardId,
+    /// With its size. None for a segment, which may have any size: a person accepts its loss by an empty file.
+    file: Option<(ObjectId, u64)>,
+}
+
+impl Wanted {
+    fn may_have(&self, size: u64) -> bool {
+        self.file.is_none_or(|(_, expected)| expected == size)
+    }
+}
+
+/// The objects that are absent or have a wrong size.
+#[derive(Clone, Default)]
+pub(super) struct Losses {
+    pub(super) first_key: Option<String>,
+    pub(super) files: BTreeSet<ObjectId>,
+    /// Whose checkpoints need them.
+    pub(super) shards: BTreeSet<ShardId>,
+}
+
+/// A search in batches, so that its memory does not grow with the cluster.
+#[derive(Default)]
+pub(super) struct Files {
+    /// By the prefix to list, and then by key.
+    wanted: BTreeMap<(Place, String), BTreeMap<String, Wanted>>,
+    count: usize,
+    losses: Losses,
+}
+
+impl Files {
+    pub(super) async fn add(&mut self, source: &Source, document: &CheckpointDocument) {
+        for file in &document.files {
+            let name = Name::File(source.at.incarnation, file.object, file.kind());
+            let wanted = Wanted { shard: document.shard, file: Some((file.object, file.size)) };
+            self.want(source, source.at.path.file_prefix(source.at.incarnation), name, wanted).await;
+        }
+    }
+
+    /// Adds the segments that were attached at a checkpoint.
+    pub(super) async fn add_segments(&mut self, source: &Source, document: &CheckpointDocument, decoder: RowDecoder) {
+        let Some(file) = document.files.iter().find(|file| file.name == SEGMENTS_FILE) else { return };
+        let (key, of_frame) = (source.key(Name::File(source.at.incarnation, file.object, file.kind())), decoder.of_frame);
+        let decode = move |response: Response| {
+            segment::frames(&response.into_bytes()).map(|frames| frames.into_iter().filter_map(of_frame).collect::<Vec<SegmentRow>>())
+        };
+        let rows = source.reader.read(&source.at.place, Request::get(key), decode).await.whole().unwrap_or_default();
+        for row in rows {
+            if let Name::Segment(incarnation, owner, ..) = row.name
+                && row.detached == Hlc::ZERO
+            {
+                let wanted = Wanted { shard: document.shard, file: None };
+                self.want(source, source.at.path.segment_prefix(incarnation, owner), row.name, wanted).await;
+            }
+        }
+    }
+
+    pub(super) async fn losses(mut self, reader: &Reader) -> Losses {
+        self.search(reader).await;
+        self.losses
+    }
+
+    async fn want(&mut self, source: &Source, prefix: String, name: Name, wanted: Wanted) {
+        self.wanted.entry((source.at.place.clone(), prefix)).or_default().insert(source.key(name), wanted);
+        self.count += 1;
+        if self.count >= WANTED_OBJECTS_MAX {
+            self.search(&source.reader).await;
+        }
+    }
+
+    async fn search(&mut self, reader: &Reader) {
+        self.count = 0;
+        for ((place, prefix), mut wanted) in std::mem::take(&mut self.wanted) {
+            remove_listed(reader, &place, &prefix, &mut wanted).await;
+            // A list may lag, so only a read shows that an object is absent.
+            let unlisted = Vec::from_iter(wanted);
+            for batch in unlisted.chunks(4 * SURVEY_CALLS_MAX) {
+                let heads: Vec<_> = batch.iter().map(|(key, _)| reader.ask(&place, Request::Head { key: key.clone() })).collect();
+                let answers = join_all(heads).await;
+                for ((key, wanted), answer) in batch.iter().zip(answers) {
+                    if !matches!(answer, Some(Response::Size { size }) if wanted.may_have(size)) {
+                        self.losses.first_key.get_or_insert_with(|| key.clone());
+                        self.losses.files.extend(wanted.file.map(|(object, _)| object));
+                        self.losses.shards.insert(wanted.shard);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// The keys of files are random, so one page with few wanted ones shows that the rest is mostly of other checkpoints, too.
+async fn remove_listed(reader: &Reader, place: &Place, prefix: &str, wanted: &mut BTreeMap<String, Wanted>) {
+    let mut after = None;
+    while wanted.len() > READS_PER_LIST {
+        let (page, more) = reader.list(place, prefix.to_owned(), after.take()).await;
+        let before = wanted.len();
+        for listed in page {
+            if wanted.get(&listed.key).is_some_and(|wanted| wanted.may_have(listed.size)) {
+                wanted.remove(&listed.key);
+            }
+            after = Some(listed.key);
+        }
+        if !more || before - wanted.len() < READS_PER_LIST {
+            return;
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! One pass over an archive: the walk through each incarnation, and then the plans.
+
+use super::{
+    BackupRestorable, Depth, Restorable, RowDecoder,
+    listing::Names,
+    plans::Plans,
+    walk::{Findings, Walk},
+};
+use crate::{
+    format::{documents::Retention, layout::Name},
+    read::{
+        lineage,
+        survey::{Source, Survey, read_lineage},
+    },
+    task::Reader,
+};
+use std::collections::BTreeSet;
+use strata_base::IncarnationId;
+
+pub(super) struct Pass {
+    /// The lineage at its start.
+    began_with: Survey,
+    pub(super) findings: Findings,
+    pub(super) incarnations: Vec<Restorable>,
+    pub(super) backups: Vec<BackupRestorable>,
+    pub(super) choice: Result<IncarnationId, String>,
+}
+
+impl Pass {
+    /// Walks only if there is a decoder. If `suspects` are given and retention moves during the walk, it reports no other object as missing.
+    pub(super) async fn run(
+        reader: &Reader,
+        began_with: Survey,
+        (depth, named_before): (Depth, Names),
+        decoder: Option<RowDecoder>,
+        suspects: Option<&BTreeSet<String>>,
+    ) -> Pass {
+        let (mut findings, mut survey) = (Findings { named_before, ..Findings::default() }, began_with.clone());
+        for name in survey.children.keys().map(|(parent, number)| Name::Child(*parent, *number)).chain([Name::Owner]) {
+            findings.named.insert(name);
+        }
+        if let Some(decoder) = decoder {
+            for (at, found) in &survey.incarnations {
+                Walk::new(Source::new(reader, at.clone()), found, &mut findings, depth, decoder).run().await;
+            }
+            // The walk may take hours, in which a running cluster trims its archive and restarts nodes.
+            survey = read_again(reader, &survey).await;
+            if let Some(suspects) = suspects.filter(|_| retentions(&survey).ne(retentions(&began_with))) {
+                findings.missing.retain(|key| suspects.contains(key));
+            }
+        }
+        let mut plans = Plans { reader, lineage: &survey, findings: &mut findings, depth };
+        let (incarnations, backups) = (plans.incarnations().await, plans.backups().await);
+        let choice = lineage::choose(&survey, None).map(|at| at.incarnation).map_err(|error| error.to_string());
+        Pass { began_with, findings, incarnations, backups, choice }
+    }
+
+    /// Whether retention has moved on since its start.
+    pub(super) async fn was_overtaken(&self, reader: &Reader) -> bool {
+        retentions(&read_again(reader, &self.began_with).await).ne(retentions(&self.began_with))
+    }
+}
+
+async fn read_again(reader: &Reader, lineage: &Survey) -> Survey {
+    read_lineage(reader, lineage.place.clone(), lineage.layout.clone()).await
+}
+
+fn retentions(lineage: &Survey) -> impl Iterator<Item = Option<&Retention>> {
+    lineage.incarnations.values().map(|found| found.newest()?.retention.as_ref())
+}

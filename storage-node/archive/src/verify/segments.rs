@@ -1,0 +1,59 @@
+//! Which segments a bucket must hold. Only tablets name them, in rows: each checkpoint has a copy of these rows, and the log has their changes.
+//!
+//! A row is written when its segment is attached, and again when it is detached, which is final. So rows may be taken in any order.
+
+use crate::{format::layout::Name, read::survey::IncarnationSurvey};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use strata_base::{Hlc, ShardId};
+
+/// The file of a checkpoint with the segment rows of its tablet, if it has any: in the format of a segment, with a frame for each row.
+pub const SEGMENTS_FILE: &str = "SEGMENTS";
+
+/// What a shard says of a segment below its cluster's path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SegmentRow {
+    /// The object.
+    pub name: Name,
+    /// Its size in bytes.
+    pub size: u64,
+    /// When the shard needed it no more; zero while it does.
+    pub detached: Hlc,
+}
+
+/// Reads segment rows: the engine knows neither records nor entries.
+#[derive(Clone, Copy, Debug)]
+pub struct RowDecoder {
+    /// The rows that the payload of a log entry writes.
+    pub of_entry: fn(&Bytes) -> Vec<SegmentRow>,
+    /// The row in a frame of [`SEGMENTS_FILE`].
+    pub of_frame: fn(&[u8]) -> Option<SegmentRow>,
+}
+
+/// The last state of each row of one incarnation: a child may need what its parent detached. Each backup has rows of its own, under its moment.
+#[derive(Debug, Default)]
+pub(super) struct Rows(BTreeMap<(Option<u64>, Name), SegmentRow>);
+
+impl Rows {
+    pub(super) fn add(&mut self, backup_ms: Option<u64>, rows: impl Iterator<Item = SegmentRow>) {
+        for row in rows {
+            let known = self.0.entry((backup_ms, row.name)).or_insert(row);
+            known.detached = known.detached.max(row.detached);
+        }
+    }
+
+    /// Those that a backup or some moment from the floor on needs.
+    pub(super) fn needed(self, floor_ms: u64) -> Vec<SegmentRow> {
+        self.0.into_values().filter(|row| row.detached == Hlc::ZERO || row.detached.millis() >= floor_ms).collect()
+    }
+}
+
+/// The index behind which all of a shard's log is kept. An earlier entry may attach a segment that an entry detached which is gone.
+/// `oldest` is the index of the oldest checkpoint that is kept.
+pub(super) fn kept_after(found: &IncarnationSurvey, shard: ShardId, oldest: Option<u64>) -> u64 {
+    if found.newest().is_some_and(|newest| newest.has_ended(shard, newest.floor_ms())) {
+        return u64::MAX;
+    }
+    let is_trimmed = found.newest().and_then(|newest| newest.retention.as_ref()).is_some_and(|kept| kept.checkpoints.contains_key(&shard));
+    if is_trimmed { oldest.unwrap_or(u64::MAX) } else { 0 }
+}

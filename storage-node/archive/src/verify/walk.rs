@@ -1,0 +1,210 @@
+//! Walks through everything that one incarnation names: documents, the files of each checkpoint, every log object, and then the segments.
+
+use super::{
+    Depth, RowDecoder, SEGMENTS_FILE, SegmentRow,
+    listing::Names,
+    objects::{self, Expected},
+    segments::{Rows, kept_after},
+};
+use crate::{
+    Entry,
+    format::{
+        documents::{Backup, CheckpointDocument, Retention},
+        layout::{LifeId, Name},
+        log_object::{self, Footer, LogPlace},
+        segment,
+    },
+    limits::SURVEY_CALLS_MAX,
+    read::survey::{IncarnationSurvey, LogCursor, LogItem, Source},
+    store::{Range, Request, Response},
+    task::Object,
+};
+use bytes::Bytes;
+use futures_util::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
+use strata_base::ShardId;
+
+/// What walks have found, beside the damage that their reader notes.
+#[derive(Default)]
+pub(super) struct Findings {
+    pub(super) named: Names,
+    pub(super) missing: BTreeSet<String>,
+    /// What earlier passes have named. Their bytes are not read again.
+    pub(super) named_before: Names,
+}
+
+impl Findings {
+    /// Checks those of these objects that this pass has not named yet.
+    pub(super) async fn check_new(&mut self, source: &Source, depth: Depth, mut expected: Vec<Expected>) {
+        expected.retain(|object| self.named.insert(object.name));
+        let (known, new): (Vec<_>, Vec<_>) = expected.into_iter().partition(|object| self.named_before.contains(object.name));
+        self.missing.extend(objects::check(source, Depth::Sizes, &known).await);
+        self.missing.extend(objects::check(source, depth, &new).await);
+    }
+
+    /// All that this pass and the earlier ones have named.
+    pub(super) fn take_all_named(&mut self) -> Names {
+        let mut all = std::mem::take(&mut self.named);
+        for name in std::mem::take(&mut self.named_before).iter() {
+            all.insert(name);
+        }
+        all
+    }
+}
+
+pub(super) struct Walk<'a> {
+    source: Source,
+    found: &'a IncarnationSurvey,
+    findings: &'a mut Findings,
+    depth: Depth,
+    decoder: RowDecoder,
+    rows: Rows,
+    /// The index of the oldest kept checkpoint of each shard.
+    oldest: BTreeMap<ShardId, u64>,
+    /// The index of each checkpoint of a backup.
+    backup_bases: BTreeMap<(ShardId, u64), u64>,
+}
+
+impl<'a> Walk<'a> {
+    pub(super) fn new(
+        source: Source,
+        found: &'a IncarnationSurvey,
+        findings: &'a mut Findings,
+        depth: Depth,
+        decoder: RowDecoder,
+    ) -> Walk<'a> {
+        Walk { source, found, findings, depth, decoder, rows: Rows::default(), oldest: BTreeMap::new(), backup_bases: BTreeMap::new() }
+    }
+
+    pub(super) async fn run(mut self) {
+        let (found, incarnation) = (self.found, self.source.at.incarnation);
+        let Some(newest) = found.newest() else { return };
+        for name in (0..=newest.number).map(|number| Name::Cluster(incarnation, number)).chain([Name::Beat(incarnation)]) {
+            self.findings.named.insert(name);
+        }
+        for shard in &newest.shards {
+            self.walk_checkpoints(shard.shard).await;
+        }
+        let held = newest.retention.as_ref().map(Retention::backup_log).unwrap_or_default();
+        for (life, seq) in held.objects() {
+            self.check_log(LogPlace { incarnation, life, seq }, None).await;
+        }
+        let lives = self.source.lives_since(found, 0, 0).await;
+        for life in lives {
+            self.walk_log(life).await;
+        }
+        let needed = std::mem::take(&mut self.rows).needed(newest.floor_ms());
+        let segments = needed.into_iter().map(|row| Expected { name: row.name, size: row.size, crc32: None }).collect();
+        self.check_new(segments).await;
+    }
+
+    async fn check_new(&mut self, expected: Vec<Expected>) {
+        self.findings.check_new(&self.source, self.depth, expected).await;
+    }
+
+    async fn walk_checkpoints(&mut self, shard: ShardId) {
+        let (found, first) = (self.found, self.source.first_checkpoint(self.found, shard).await);
+        let end = self.source.checkpoints_end(found, shard, first).await;
+        for batch in (first..end).step_by(SURVEY_CALLS_MAX) {
+            let numbers = batch..end.min(batch + SURVEY_CALLS_MAX as u64);
+            let read = join_all(numbers.clone().map(|number| self.source.checkpoint(shard, number))).await;
+            for (number, object) in numbers.zip(read) {
+                match object {
+                    Object::Whole(document) => {
+                        self.oldest.entry(shard).or_insert(document.at.index);
+                        self.check_checkpoint(&document, true).await;
+                    }
+                    Object::Damaged => {}
+                    Object::Absent => self.findings.missing.extend([self.source.checkpoint_key(shard, number)]),
+                }
+            }
+        }
+        let mut of_backups = found.held_numbers(shard, u64::MAX);
+        of_backups.retain(|number| !(first..end).contains(number));
+        for number in of_backups {
+            match self.source.checkpoint(shard, number).await {
+                Object::Whole(document) => self.check_checkpoint(&document, false).await,
+                Object::Damaged => {}
+                Object::Absent => self.findings.missing.extend([self.source.checkpoint_key(shard, number)]),
+            }
+        }
+    }
+
+    /// One that is not kept for the window counts only for the backups that hold it.
+    async fn check_checkpoint(&mut self, document: &CheckpointDocument, is_kept: bool) {
+        let (shard, number) = (document.shard, document.number);
+        self.findings.named.insert(Name::Checkpoint(document.incarnation, shard, number));
+        let backups = self.found.backups().iter().filter(|backup| backup.checkpoints.get(&shard) == Some(&number));
+        let mut needed_by: Vec<Option<u64>> = backups.map(|backup| Some(backup.time_ms)).collect();
+        if !needed_by.is_empty() {
+            self.backup_bases.insert((shard, number), document.at.index);
+        }
+        needed_by.extend(is_kept.then_some(None));
+        let rows_file = document.files.iter().find(|file| file.name == SEGMENTS_FILE).map(|file| Expected::of_file(&self.source, file));
+        if let Some(file) = rows_file {
+            let of_frame = self.decoder.of_frame;
+            let decode = move |response: Response| {
+                segment::frames(&response.into_bytes()).map(|frames| frames.into_iter().filter_map(of_frame).collect::<Vec<SegmentRow>>())
+            };
+            let read = self.source.reader.read(&self.source.at.place, Request::get(self.source.key(file.name)), decode).await;
+            let rows = read.whole().unwrap_or_default();
+            needed_by.into_iter().for_each(|backup_ms| self.rows.add(backup_ms, rows.iter().copied()));
+        }
+        let files = document.files.iter().map(|file| Expected::of_file(&self.source, file)).collect();
+        self.check_new(files).await;
+    }
+
+    async fn walk_log(&mut self, life: LifeId) {
+        let first = self.source.first_log(self.found, life).await;
+        let mut cursor = LogCursor::new(self.source.clone(), life, first, Range::All);
+        while !cursor.is_over() {
+            let items = cursor.next_batch().await;
+            for item in items {
+                match item {
+                    LogItem::Whole(footer, bytes) => self.check_log(footer.at, Some(bytes)).await,
+                    LogItem::Damaged(_) => {}
+                    LogItem::Missing(seqs) => self.findings.missing.extend(seqs.map(|seq| self.source.log_key(life, seq))),
+                }
+            }
+        }
+    }
+
+    /// Checks every run of a log object. It is read again where `bytes` do not decode.
+    async fn check_log(&mut self, at: LogPlace, bytes: Option<Bytes>) {
+        let key = self.source.log_key(at.life, at.seq);
+        self.findings.named.insert(Name::Log(at.incarnation, at.life, at.seq));
+        let read = match bytes.and_then(|bytes| log_object::decode(&bytes, at).ok()) {
+            Some(decoded) => Object::Whole(decoded),
+            None => {
+                let decode = move |response: Response| log_object::decode(&response.into_bytes(), at).map_err(|error| error.to_string());
+                self.source.reader.read(&self.source.at.place, Request::get(key.clone()), decode).await
+            }
+        };
+        match read {
+            Object::Whole((footer, runs)) => self.take_rows(&footer, &runs),
+            Object::Damaged => {}
+            Object::Absent => self.findings.missing.extend([key]),
+        }
+    }
+
+    /// Takes the segment rows that the entries of an object write, for the window and for the backups that replay them.
+    fn take_rows(&mut self, footer: &Footer, runs: &[Vec<Entry>]) {
+        let of_entry = self.decoder.of_entry;
+        for (run, entries) in footer.runs.iter().zip(runs) {
+            let after = kept_after(self.found, run.shard, self.oldest.get(&run.shard).copied());
+            for entry in entries {
+                let rows = of_entry(&entry.payload);
+                if rows.is_empty() {
+                    continue;
+                }
+                let base_of = |backup: &Backup| self.backup_bases.get(&(run.shard, *backup.checkpoints.get(&run.shard)?)).copied();
+                let replays =
+                    |backup: &&Backup| entry.hlc.millis() <= backup.time_ms && base_of(backup).is_some_and(|base| base < entry.index);
+                let backups = self.found.backups().iter().filter(replays).map(|backup| Some(backup.time_ms));
+                for backup_ms in backups.chain((entry.index > after).then_some(None)) {
+                    self.rows.add(backup_ms, rows.iter().copied());
+                }
+            }
+        }
+    }
+}
