@@ -22,12 +22,12 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 use strata_archive::{
-    Answered, CallId, Place,
+    Answered, CallId, Place, TaskEvent,
     format::{
         documents::{ClusterDocument, Document, Owner},
         layout::{Layout, Name},
     },
-    restore::{Options, PlanError, Planner, PlannerEvent, Selection, Target},
+    restore::{Options, PlanError, Planner, Selection, Target},
     store::{Credentials, ErrorClass, ObjectError, Objects, Pending, Request, Response, S3Options},
 };
 use strata_base::{IncarnationId, ShardId};
@@ -297,7 +297,7 @@ pub async fn survey(
     // Beats count the time: the machine wants a clock that never falls back, and needs no other.
     let (mut beat, mut now_ms) = (interval(BUCKET_BEAT), 0);
     let mut under_way = FuturesUnordered::new();
-    let mut calls = planner.step(now_ms, PlannerEvent::Tick);
+    let mut calls = planner.step(now_ms, TaskEvent::Tick);
     loop {
         for call in calls {
             let store = store(&call.place);
@@ -311,7 +311,7 @@ pub async fn survey(
             Some((id, answered)) = under_way.next() => planner.step(now_ms, answered_event(id, answered)),
             _ = beat.tick() => {
                 now_ms += BUCKET_BEAT.as_millis() as u64;
-                planner.step(now_ms, PlannerEvent::Tick)
+                planner.step(now_ms, TaskEvent::Tick)
             }
         };
         show(progress, planner.problem());
@@ -325,8 +325,8 @@ pub fn found(planner: &Planner, read_at: Timestamp) -> Option<Finding> {
     Some(Finding { read_at, owner: survey.owner.clone(), plan: Some(planned), document: None })
 }
 
-fn answered_event(id: CallId, answered: Answered) -> PlannerEvent {
-    PlannerEvent::Answered { id, answered }
+fn answered_event(id: CallId, answered: Answered) -> TaskEvent {
+    TaskEvent::Answered { id, answered }
 }
 
 fn show(progress: &watch::Sender<Inquiry>, problem: Option<&ObjectError>) {

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use std::{collections::VecDeque, io::Write};
 use strata_archive::{
-    Answered, Call, Cut, Entry, Place,
+    Answered, Call, Cut, Entry, Place, TaskEvent,
     format::{
         documents::{
             Backup, CheckpointDocument, ClusterDocument, Document, FileDocument, LifeDocument, OwnedIncarnation, Owner, ParentReference,
@@ -16,7 +16,7 @@ use strata_archive::{
         log_object::{self, LogPlace, Run},
     },
     read::history::{Found, History, Query},
-    restore::{Options, Planner, PlannerEvent, Target},
+    restore::{Options, Planner, Target},
     store::{ObjectError, Range, Request, Response},
 };
 use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, StoreId, TableId};
@@ -164,9 +164,9 @@ impl Archive {
     fn plan(&self, target: Target, second: u64) -> (usize, usize) {
         let ((plan, requests), peak_bytes) = peak_of(|| {
             let mut planner = Planner::new(Place::default(), layout(), target, Options { compares_entries: true, ..Options::default() });
-            let (mut calls, mut requests) = (VecDeque::from(planner.step(0, PlannerEvent::Tick)), 0);
+            let (mut calls, mut requests) = (VecDeque::from(planner.step(0, TaskEvent::Tick)), 0);
             while let Some(Call { id, request, .. }) = calls.pop_front() {
-                calls.extend(planner.step(0, PlannerEvent::Answered { id, answered: self.answer(&request) }));
+                calls.extend(planner.step(0, TaskEvent::Answered { id, answered: self.answer(&request) }));
                 requests += 1;
             }
             (planner.finished().expect("all is answered").clone().expect("it can be restored"), requests)

@@ -42,7 +42,7 @@ mod task;
 pub mod verify;
 pub mod write;
 
-pub use task::calls::CallId;
+pub use task::{TaskEvent, calls::CallId};
 
 #[cfg(test)]
 mod story;

@@ -26,8 +26,8 @@ mod tables;
 mod window;
 
 pub use outline::Outline;
+pub use planner::Planner;
 pub(crate) use planner::read_and_plan;
-pub use planner::{Planner, PlannerEvent};
 pub(crate) use shard::{contiguous, pieces_of};
 pub(crate) use window::log::{End, Goal, read_log};
 

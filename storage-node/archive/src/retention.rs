@@ -27,22 +27,6 @@ pub use horizon::Horizon;
 pub use review::{Review, Subject};
 pub use sweep::Sweep;
 
-use crate::{Answered, CallId};
-
-/// What happened.
-#[derive(Clone, Debug)]
-pub enum RetentionEvent {
-    /// Begin, or time passed. At least every 100 ms while a request failed.
-    Tick,
-    /// The store answered.
-    Answered {
-        /// Which call.
-        id: CallId,
-        /// What it said.
-        answered: Answered,
-    },
-}
-
 #[cfg(test)]
 mod age_tests;
 #[cfg(test)]

@@ -1,154 +1,78 @@
-//! Runs `async` code that only reads buckets as a machine: its requests come out as [`Call`]s, and answers go in as events.
+//! Runs `async` code as a machine: its requests to the store come out as [`Call`]s, and answers and the time go in as events.
 //!
-//! Surveys are nested searches, which read best as plain loops. A [`Task`] polls such code itself, so there is no runtime, no thread and no clock,
-//! and the same answers in the same order give the same requests.
+//! Searches, deletions and takeovers read best as plain loops. A [`Task`] polls such code itself, so there is no runtime, no thread and no clock,
+//! and the same events in the same order give the same requests.
 //!
 //! - The code sees an object, its absence, or that it does not decode after a few reads.
-//! - Any other failure of the store is repeated for ever, and shown by [`Task::problem`].
+//! - Any other failure of the store is repeated after a pause, and shown by [`Task::problem`]. That goes on for ever, unless the task
+//!   [has a limit](Task::with_attempts).
 
 pub(crate) mod calls;
+mod client;
+mod progress;
+
+pub(crate) use client::{Client, Object};
+pub(crate) use progress::Progress;
 
 use crate::{
     Answered, Call, CallId, Place,
-    format::documents::Document,
-    limits::{DAMAGED_READS_MAX, LARGE_READS_MAX, SURVEY_BYTES_MAX, SURVEY_CALLS_MAX},
-    store::{ErrorClass, Listed, ObjectError, Request, Response},
-    task::calls::{Backoff, Calls},
+    limits::SURVEY_CALLS_MAX,
+    store::{ErrorClass, ObjectError, Request, Response},
 };
+use calls::{Backoff, Calls};
 use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
-    future::poll_fn,
     pin::Pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, Wake, Waker},
 };
 
-/// What a read found.
-#[derive(Debug)]
-pub(crate) enum Object<T> {
-    Whole(T),
-    /// It does not decode; [`Reader::damaged`] has the reason.
-    Damaged,
-    Absent,
+/// An event for a machine that waits only for the store and the clock.
+#[derive(Clone, Debug)]
+pub enum TaskEvent {
+    /// The machine begins, or time has passed. Send one at least every 100 ms.
+    Tick,
+    /// The store answered.
+    Answered {
+        /// Which call.
+        id: CallId,
+        /// What it said.
+        answered: Answered,
+    },
 }
 
-impl<T> Object<T> {
-    pub(crate) fn whole(self) -> Option<T> {
-        if let Object::Whole(value) = self { Some(value) } else { None }
+impl From<Option<(CallId, Answered)>> for TaskEvent {
+    fn from(answer: Option<(CallId, Answered)>) -> TaskEvent {
+        answer.map_or(TaskEvent::Tick, |(id, answered)| TaskEvent::Answered { id, answered })
     }
 }
 
-/// The handle by which the code of a [`Task`] reads.
-#[derive(Clone)]
-pub(crate) struct Reader {
-    shared: Arc<Mutex<Shared>>,
-    /// How many of the task's permits each of its requests takes.
-    permits: usize,
-}
-
+/// The state that a task shares with its clients.
 #[derive(Default)]
 struct Shared {
-    next_ticket: u64,
-    asks: BTreeMap<u64, Ask>,
-    /// The tickets of requests that are not under way.
+    now_ms: u64,
+    tickets: u64,
+    requests: BTreeMap<u64, Pending>,
+    /// The tickets of requests that are not under way, including abandoned ones.
     queue: VecDeque<u64>,
+    /// When each sleeper is due, by ticket.
+    timers: BTreeMap<u64, (u64, Waker)>,
     damaged: BTreeMap<(Place, String), String>,
 }
 
-struct Ask {
+/// A request whose answer the code has not taken.
+struct Pending {
     place: Place,
     request: Request,
     permits: usize,
+    is_repeated: bool,
+    failures: u32,
     waker: Option<Waker>,
-    /// The response, or that there is no such object.
-    answer: Option<Option<Response>>,
-}
-
-impl Reader {
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// A handle for objects of many megabytes, of which few are read at once.
-    pub(crate) fn large(&self) -> Reader {
-        Reader { shared: self.shared.clone(), permits: SURVEY_CALLS_MAX / LARGE_READS_MAX }
-    }
-
-    /// A handle for reads of a known size.
-    pub(crate) fn sized(&self, bytes: u64) -> Reader {
-        let permits = (bytes.clamp(1, SURVEY_BYTES_MAX) * SURVEY_CALLS_MAX as u64).div_ceil(SURVEY_BYTES_MAX);
-        Reader { shared: self.shared.clone(), permits: permits as usize }
-    }
-
-    /// The store's response; none where it has no such object.
-    pub(crate) async fn ask(&self, place: &Place, request: Request) -> Option<Response> {
-        let ticket = self.enqueue(Ask { place: place.clone(), request, permits: self.permits, waker: None, answer: None });
-        poll_fn(move |context| self.poll_answer(ticket, context.waker())).await
-    }
-
-    fn enqueue(&self, ask: Ask) -> u64 {
-        let mut shared = self.lock();
-        let ticket = shared.next_ticket;
-        shared.next_ticket += 1;
-        shared.asks.insert(ticket, ask);
-        shared.queue.push_back(ticket);
-        ticket
-    }
-
-    fn poll_answer(&self, ticket: u64, waker: &Waker) -> Poll<Option<Response>> {
-        let mut shared = self.lock();
-        let ask = shared.asks.get_mut(&ticket).expect("a request stays until its answer is taken");
-        let Some(answer) = ask.answer.take() else {
-            ask.waker = Some(waker.clone());
-            return Poll::Pending;
-        };
-        shared.asks.remove(&ticket);
-        Poll::Ready(answer)
-    }
-
-    /// Asks again while the response does not decode, since bytes flip on the way, too.
-    pub(crate) async fn read<T>(&self, place: &Place, request: Request, decode: impl Fn(Response) -> Result<T, String>) -> Object<T> {
-        let mut reason = String::new();
-        for _ in 0..DAMAGED_READS_MAX {
-            let Some(response) = self.ask(place, request.clone()).await else { return Object::Absent };
-            match decode(response) {
-                Ok(value) => return Object::Whole(value),
-                Err(why) => reason = why,
-            }
-        }
-        self.note_damaged(place, request.key().to_owned(), reason);
-        Object::Damaged
-    }
-
-    /// Reads a document, which must be the one of its name.
-    pub(crate) async fn document<D: Document>(&self, place: &Place, key: String, is_it: impl Fn(&D) -> bool) -> Object<D> {
-        let decode = move |response: Response| {
-            let document = D::decode(&response.into_bytes()).map_err(|error| error.to_string())?;
-            if is_it(&document) { Ok(document) } else { Err("it is the document of another name".to_owned()) }
-        };
-        self.read(place, Request::get(key), decode).await
-    }
-
-    /// One page of a list, and whether more follow.
-    pub(crate) async fn list(&self, place: &Place, prefix: String, after: Option<String>) -> (Vec<Listed>, bool) {
-        match self.ask(place, Request::List { prefix, after }).await {
-            Some(Response::Page { objects, more }) => (objects, more),
-            _ => (Vec::new(), false),
-        }
-    }
-
-    pub(crate) fn note_damaged(&self, place: &Place, key: String, reason: String) {
-        self.lock().damaged.insert((place.clone(), key), reason);
-    }
-
-    /// The objects that did not decode so far, with the reason.
-    pub(crate) fn damaged(&self) -> BTreeMap<(Place, String), String> {
-        self.lock().damaged.clone()
-    }
+    answer: Option<Result<Option<Response>, ObjectError>>,
 }
 
 /// Whether the code can go on.
@@ -160,40 +84,44 @@ impl Wake for Woken {
     }
 }
 
-/// Code that reads, as a machine.
+/// `async` code as a machine.
 pub(crate) struct Task<T> {
     code: Pin<Box<dyn Future<Output = T> + Send>>,
     outcome: Option<T>,
-    reader: Reader,
+    client: Client,
     woken: Arc<Woken>,
-    /// Requests under way, by ticket.
-    calls: Calls<u64>,
+    /// The ticket and the permits of each request under way.
+    calls: Calls<(u64, usize)>,
     permits_taken: usize,
     answers: u64,
     backoff: Backoff,
     problem: Option<ObjectError>,
+    attempts_max: Option<u32>,
+    has_given_up: bool,
 }
 
 impl<T> Task<T> {
     /// Nothing runs before the first step.
-    pub(crate) fn new<F: Future<Output = T> + Send + 'static>(code: impl FnOnce(Reader) -> F) -> Task<T> {
-        let reader = Reader { shared: Arc::default(), permits: 1 };
+    pub(crate) fn new<F: Future<Output = T> + Send + 'static>(code: impl FnOnce(Client) -> F) -> Task<T> {
+        let client = Client::new();
         Task {
-            code: Box::pin(code(reader.clone())),
+            code: Box::pin(code(client.clone())),
             outcome: None,
-            reader,
+            client,
             woken: Arc::new(Woken(AtomicBool::new(true))),
             calls: Calls::default(),
             permits_taken: 0,
             answers: 0,
             backoff: Backoff::default(),
             problem: None,
+            attempts_max: None,
+            has_given_up: false,
         }
     }
 
     /// Runs other code, once the last has finished. Handles that the last one returned stay usable.
-    pub(crate) fn restart<F: Future<Output = T> + Send + 'static>(&mut self, code: impl FnOnce(Reader) -> F) {
-        (self.code, self.outcome) = (Box::pin(code(self.reader.clone())), None);
+    pub(crate) fn restart<F: Future<Output = T> + Send + 'static>(&mut self, code: impl FnOnce(Client) -> F) {
+        (self.code, self.outcome) = (Box::pin(code(self.client.clone())), None);
         self.woken.0.store(true, Ordering::Relaxed);
     }
 
@@ -215,46 +143,71 @@ impl<T> Task<T> {
         self.answers
     }
 
-    /// Takes an answer, or only the time, in milliseconds of a clock that never falls back. Returns what to ask.
-    pub(crate) fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
-        if let Some((id, answered)) = answer
-            && let Some(ticket) = self.calls.end(id)
+    /// Gives up once one request has failed so often: the code then never runs again.
+    pub(crate) fn with_attempts(self, attempts_max: u32) -> Task<T> {
+        Task { attempts_max: Some(attempts_max), ..self }
+    }
+
+    /// Why it gave up, if it did.
+    pub(crate) fn failure(&self) -> Option<&ObjectError> {
+        self.problem.as_ref().filter(|_| self.has_given_up)
+    }
+
+    /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back. Returns what to ask.
+    pub(crate) fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<Call> {
+        if let TaskEvent::Answered { id, answered } = event
+            && !self.has_given_up
+            && let Some((ticket, permits)) = self.calls.end(id)
         {
+            self.permits_taken -= permits;
             self.deliver(now_ms, ticket, answered);
         }
+        if self.has_given_up {
+            return Vec::new();
+        }
+        self.run(now_ms);
+        let (mut shared, mut calls) = (self.client.lock(), Vec::new());
+        while self.backoff.is_due(now_ms)
+            && self.permits_taken < SURVEY_CALLS_MAX
+            && let Some(ticket) = shared.queue.pop_front()
+        {
+            let Some(Pending { place, request, permits, .. }) = shared.requests.get(&ticket) else { continue };
+            self.permits_taken += permits;
+            calls.push(Call { id: self.calls.begin((ticket, *permits)), place: place.clone(), request: request.clone() });
+        }
+        calls
+    }
+
+    /// Polls the code until it waits for the store or for a later time.
+    fn run(&mut self, now_ms: u64) {
+        self.client.lock().now_ms = now_ms;
+        self.client.lock().timers.extract_if(.., |_, (due_ms, _)| *due_ms <= now_ms).for_each(|(_, (_, waker))| waker.wake());
         let waker = Waker::from(self.woken.clone());
         while self.outcome.is_none() && self.woken.0.swap(false, Ordering::Relaxed) {
             if let Poll::Ready(outcome) = self.code.as_mut().poll(&mut Context::from_waker(&waker)) {
                 self.outcome = Some(outcome);
             }
         }
-        let (mut shared, mut calls) = (self.reader.lock(), Vec::new());
-        while self.backoff.is_due(now_ms)
-            && self.permits_taken < SURVEY_CALLS_MAX
-            && let Some(ticket) = shared.queue.pop_front()
-        {
-            let Ask { place, request, permits, .. } = &shared.asks[&ticket];
-            self.permits_taken += permits;
-            calls.push(Call { id: self.calls.begin(ticket), place: place.clone(), request: request.clone() });
-        }
-        calls
     }
 
     fn deliver(&mut self, now_ms: u64, ticket: u64, answered: Answered) {
-        let mut shared = self.reader.lock();
-        let ask = shared.asks.get_mut(&ticket).expect("a request stays until its answer is taken");
-        self.permits_taken -= ask.permits;
-        match expected(&ask.request, answered) {
-            Ok(answer) => {
-                (self.answers, self.problem, ask.answer) = (self.answers + 1, None, Some(answer));
-                self.backoff.succeed();
-                ask.waker.take().into_iter().for_each(Waker::wake);
-            }
-            Err(error) => {
-                self.problem = Some(error);
-                self.backoff.fail(now_ms);
-                shared.queue.push_front(ticket);
-            }
+        let mut shared = self.client.lock();
+        let Some(pending) = shared.requests.get_mut(&ticket) else { return };
+        let answer = expected(&pending.request, answered);
+        self.problem = answer.as_ref().err().cloned();
+        if answer.is_ok() {
+            self.answers += 1;
+            self.backoff.succeed();
+        } else {
+            self.backoff.fail(now_ms);
+        }
+        if answer.is_err() && pending.is_repeated {
+            pending.failures = pending.failures.saturating_add(1);
+            self.has_given_up = Some(pending.failures) == self.attempts_max;
+            shared.queue.push_front(ticket);
+        } else {
+            pending.answer = Some(answer);
+            pending.waker.take().into_iter().for_each(Waker::wake);
         }
     }
 }
@@ -270,9 +223,61 @@ fn expected(request: &Request, answered: Answered) -> Result<Option<Response>, O
     match (request, answered) {
         (Request::Get { .. }, Ok(response @ Response::Bytes { .. }))
         | (Request::Head { .. }, Ok(response @ Response::Size { .. }))
+        | (Request::Put { .. } | Request::Delete { .. }, Ok(response @ Response::Done))
         | (Request::List { .. }, Ok(response @ Response::Page { .. })) => Ok(Some(response)),
         (_, Ok(_)) => Err(ObjectError::new(ErrorClass::Internal, format!("{}: not an answer to what was asked", request.key()))),
-        (_, Err(error)) if error.is_not_found() => Ok(None),
+        (_, Err(error)) if error.is_not_found() && !matches!(request, Request::Put { .. }) => Ok(None),
         (_, Err(error)) => Err(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::future::{join_all, select};
+    use std::pin::pin;
+
+    fn put() -> Request {
+        Request::put("key", b"value".as_slice())
+    }
+
+    fn refused(call: &Call, class: ErrorClass) -> TaskEvent {
+        TaskEvent::Answered { id: call.id, answered: Err(ObjectError::new(class, "refused")) }
+    }
+
+    #[test]
+    fn a_put_that_finds_nothing_is_repeated_up_to_the_limit() {
+        let mut task = Task::new(async |client| client.ask(&Place::default(), put()).await).with_attempts(3);
+        for now_ms in [0, 1_000, 2_000] {
+            assert_eq!(task.failure(), None);
+            let calls = task.step(now_ms, TaskEvent::Tick);
+            assert_eq!(task.step(now_ms, refused(&calls[0], ErrorClass::NotFound)), []);
+        }
+        assert_eq!(task.step(60_000, TaskEvent::Tick), []);
+        assert!(task.failure().is_some() && task.finished().is_none());
+    }
+
+    #[test]
+    fn a_single_attempt_returns_its_failure() {
+        let mut task = Task::new(async |client| client.ask_once(&Place::default(), put()).await.is_err());
+        let calls = task.step(0, TaskEvent::Tick);
+        task.step(0, refused(&calls[0], ErrorClass::Internal));
+        assert_eq!(task.finished(), Some(&true));
+    }
+
+    #[test]
+    fn requests_that_a_timer_outran_are_neither_sent_nor_repeated() {
+        let mut task = Task::new(async |client| {
+            let (client, place) = (client.limited(2), Place::default());
+            select(join_all((0..5).map(|_| client.ask(&place, put()))), pin!(client.sleep_until(500))).await;
+            client.now_ms()
+        });
+        let calls = task.step(0, TaskEvent::Tick);
+        assert_eq!(calls.len(), 2);
+        for now_ms in [499, 500] {
+            task.step(now_ms, TaskEvent::Tick);
+        }
+        assert_eq!(task.finished(), Some(&500));
+        assert_eq!([task.step(600, refused(&calls[0], ErrorClass::Internal)), task.step(60_000, TaskEvent::Tick)], [[], []]);
     }
 }

@@ -1,7 +1,7 @@
 //! What the tests of several machines share: a place, a store on simulated time, and entries.
 
 use crate::{
-    Answered, Call, CallId, Cut, Entry, Place,
+    Answered, Call, CallId, Cut, Entry, Place, TaskEvent,
     format::{
         documents::{
             CheckpointDocument, ChildDocument, ClusterDocument, Document, FileDocument, Fork, LifeDocument, Origin, OwnedIncarnation,
@@ -10,8 +10,8 @@ use crate::{
         layout::{Layout, LifeId, Name, ObjectId},
         log_object::{self, LogPlace, Run},
     },
-    read::survey::{Survey, SurveyEvent, Surveyor},
-    restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
+    read::survey::{Survey, Surveyor},
+    restore::{Options, Plan, PlanError, Planner, Target},
     store::{FaultyObjects, MemoryObjects, PerMille, SimulatedObjects, faulty_draws},
 };
 use bytes::Bytes;
@@ -200,9 +200,9 @@ impl World {
     /// What a planner finds, and by how many requests.
     pub(crate) fn plan(&self, target: Target, options: Options) -> (Result<Plan, PlanError>, usize) {
         let mut planner = Planner::new(place(), layout(), target, options);
-        let (mut calls, mut requests) = (planner.step(0, PlannerEvent::Tick), 0);
+        let (mut calls, mut requests) = (planner.step(0, TaskEvent::Tick), 0);
         while let Some(Call { id, request, .. }) = calls.pop() {
-            calls.extend(planner.step(0, PlannerEvent::Answered { id, answered: self.bucket.answer(0, request).result }));
+            calls.extend(planner.step(0, TaskEvent::Answered { id, answered: self.bucket.answer(0, request).result }));
             requests += 1;
         }
         (planner.finished().expect("all is answered").clone(), requests)
@@ -215,10 +215,10 @@ impl World {
         let mut surveyor = Surveyor::new(place(), layout());
         for now_ms in (0..10_000_000).step_by(20) {
             let mut events = store.due(now_ms);
-            events.push(SurveyEvent::Tick);
+            events.push(TaskEvent::Tick);
             for event in events {
                 for call in surveyor.step(now_ms, event) {
-                    store.submit(now_ms, call, |id, answered| SurveyEvent::Answered { id, answered });
+                    store.submit(now_ms, call, |id, answered| TaskEvent::Answered { id, answered });
                 }
             }
             if let Some(survey) = surveyor.finished() {

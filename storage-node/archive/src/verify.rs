@@ -24,12 +24,12 @@ pub use segments::{RowDecoder, SEGMENTS_FILE, SegmentRow};
 pub use watch::HoleWatch;
 
 use crate::{
-    Answered, Call, CallId, Place,
+    Call, Place, TaskEvent,
     format::layout::Layout,
     limits::VERIFY_PASSES_MAX,
     read::survey::read_lineage,
     store::ObjectError,
-    task::{Reader, Task},
+    task::{Client, Task},
 };
 use listing::{Listing, Names};
 use pass::Pass;
@@ -43,20 +43,6 @@ pub enum Depth {
     Sizes,
     /// Every byte against its checksum. A file is held in memory while it is compared.
     Bytes,
-}
-
-/// What happened.
-#[derive(Clone, Debug)]
-pub enum VerifyEvent {
-    /// Begin, or time passed. At least every 100 ms while a request failed.
-    Tick,
-    /// The store answered.
-    Answered {
-        /// Which call.
-        id: CallId,
-        /// What it said.
-        answered: Answered,
-    },
 }
 
 /// What a bucket is worth.
@@ -128,15 +114,15 @@ impl Report {
 pub struct Verifier(Task<Report>);
 
 impl Verifier {
-    /// A verification of everything below a path; begins with the first [`VerifyEvent::Tick`].
+    /// A verification of everything below a path; begins with the first [`TaskEvent::Tick`].
     pub fn new(place: Place, layout: Layout, depth: Depth, decoder: RowDecoder) -> Verifier {
-        Verifier(Task::new(|reader| verify(reader, place, layout, depth, Some(decoder))))
+        Verifier(Task::new(|client| verify(client, place, layout, depth, Some(decoder))))
     }
 
     /// A verification of the plans and files of the latest state and of each backup. It lists nothing, reads only footers of the log, and
     /// does not look at segments.
     pub fn quick(place: Place, layout: Layout, depth: Depth) -> Verifier {
-        Verifier(Task::new(|reader| verify(reader, place, layout, depth, None)))
+        Verifier(Task::new(|client| verify(client, place, layout, depth, None)))
     }
 
     /// What keeps it from going on, while the store fails.
@@ -150,8 +136,8 @@ impl Verifier {
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
-    pub fn step(&mut self, now_ms: u64, event: VerifyEvent) -> Vec<Call> {
-        self.0.step(now_ms, if let VerifyEvent::Answered { id, answered } = event { Some((id, answered)) } else { None })
+    pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<Call> {
+        self.0.step(now_ms, event)
     }
 
     /// The report, once everything was read.
@@ -161,17 +147,17 @@ impl Verifier {
 }
 
 /// Walks through everything if there is a decoder for segment rows.
-async fn verify(reader: Reader, place: Place, layout: Layout, depth: Depth, decoder: Option<RowDecoder>) -> Report {
+async fn verify(client: Client, place: Place, layout: Layout, depth: Depth, decoder: Option<RowDecoder>) -> Report {
     // The list comes first, so that what a running cluster writes meanwhile is not called unreferenced.
-    let listing = if decoder.is_some() { Listing::read(&reader, &place, &layout).await } else { Listing::default() };
+    let listing = if decoder.is_some() { Listing::read(&client, &place, &layout).await } else { Listing::default() };
     let pass = async |named_before: Names, suspects: Option<&BTreeSet<String>>| {
-        Pass::run(&reader, read_lineage(&reader, place.clone(), layout.clone()).await, (depth, named_before), decoder, suspects).await
+        Pass::run(&client, read_lineage(&client, place.clone(), layout.clone()).await, (depth, named_before), decoder, suspects).await
     };
     let (mut last, mut suspects) = (pass(Names::default(), None).await, BTreeSet::new());
     // A pass may take hours. What retention removes meanwhile looks missing, and may hide later checkpoints from the walk. Retention publishes its
     // floor before it deletes, so the next pass does not ask for such an object, and what two passes miss is lost.
     for number in 2..=VERIFY_PASSES_MAX {
-        if last.findings.missing.is_subset(&suspects) || !last.was_overtaken(&reader).await {
+        if last.findings.missing.is_subset(&suspects) || !last.was_overtaken(&client).await {
             break;
         }
         suspects.append(&mut last.findings.missing);
@@ -179,7 +165,7 @@ async fn verify(reader: Reader, place: Place, layout: Layout, depth: Depth, deco
     }
     let named = last.findings.take_all_named();
 
-    let here = reader.damaged().into_iter().filter(|((bucket, _), _)| *bucket == place);
+    let here = client.damaged().into_iter().filter(|((bucket, _), _)| *bucket == place);
     let damaged: BTreeMap<String, String> = here.map(|((_, key), what)| (key, what)).collect();
     let unnamed = listing.names.iter().filter(|name| !named.contains(*name)).map(|name| layout.key(name));
     let unreferenced = unnamed.filter(|key| !damaged.contains_key(key)).chain(listing.foreign.iter().cloned()).collect();

@@ -7,14 +7,14 @@ use crate::{
 };
 use bytes::Bytes;
 use strata_archive::{
-    Call, Cut, Entry,
+    Call, Cut, Entry, TaskEvent,
     format::{
         documents::{Document, LifeDocument},
         layout::{LifeId, Name},
         log_object::{self, LogPlace, Run},
     },
     limits::LOG_UPLOADS_MAX,
-    read::survey::{Survey, SurveyEvent, Surveyor},
+    read::survey::{Survey, Surveyor},
     restore::{Head, Heads, Options, Plan, PlanError, Planned, ShardPlan, Target, plan},
     store::{MemoryObjects, SimulatedObjects},
 };
@@ -52,9 +52,9 @@ fn with_slow_leader(store: &MemoryObjects, survey: &Survey, latest: &Plan) -> Op
 
 fn survey_of(store: &MemoryObjects) -> Survey {
     let mut surveyor = Surveyor::new(place(), layout());
-    let mut calls = surveyor.step(0, SurveyEvent::Tick);
+    let mut calls = surveyor.step(0, TaskEvent::Tick);
     while let Some(Call { id, request, .. }) = calls.pop() {
-        calls.extend(surveyor.step(0, SurveyEvent::Answered { id, answered: store.answer(0, request).result }));
+        calls.extend(surveyor.step(0, TaskEvent::Answered { id, answered: store.answer(0, request).result }));
     }
     surveyor.finished().expect("memory answers everything").clone()
 }

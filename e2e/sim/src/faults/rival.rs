@@ -13,12 +13,13 @@ use crate::{
     violation::Check,
 };
 use strata_archive::{
+    TaskEvent,
     format::{
         documents::{OwnedIncarnation, Owner},
         layout::Name,
     },
     store::SimulatedObjects,
-    write::ownership::{Claim, Intent, Takeover, TakeoverEffect, TakeoverEvent},
+    write::ownership::{Claim, Intent, Takeover, TakeoverEffect},
 };
 use strata_base::IncarnationId;
 
@@ -67,7 +68,7 @@ impl Rival {
         let event = match step {
             RivalStep::Tick => {
                 cx.queue.after(SECOND, Action::Rival { number, step: RivalStep::Tick });
-                TakeoverEvent::Tick
+                TaskEvent::Tick
             }
             RivalStep::Ask(call) => {
                 let Some(bucket) = &cluster.bucket else { return };
@@ -75,7 +76,7 @@ impl Rival {
                 let delay = cx.rng.store.u64(MILLI..20 * MILLI) + answer.after_ms * MILLI;
                 return cx.queue.after(delay, Action::Rival { number, step: RivalStep::Answered(call.id, answer.result) });
             }
-            RivalStep::Answered(id, answered) => TakeoverEvent::Answered { id, answered },
+            RivalStep::Answered(id, answered) => TaskEvent::Answered { id, answered },
         };
         for effect in takeover.step(now_ms, event) {
             match effect {

@@ -7,13 +7,13 @@ use std::{
     sync::Arc,
 };
 use strata_archive::{
-    Cut, Place,
+    Cut, Place, TaskEvent,
     format::{
         documents::{ClusterDocument, Document, MemberDocument, Origin, ShardDocument, TableDocument},
         layout::{Layout, Name},
     },
     limits::PART_BYTES,
-    restore::{self, Plan, PlanError, Planner, PlannerEvent, Target},
+    restore::{self, Plan, PlanError, Planner, Target},
     store::{Answer, ErrorClass, FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
     write::log::WhenFull,
 };
@@ -241,15 +241,15 @@ pub(crate) fn finished_planner(store: &impl SimulatedObjects, now_ms: u64, targe
 fn run_planner(store: &impl SimulatedObjects, now_ms: u64, target: Target, incarnation: Option<IncarnationId>) -> Planner {
     let options = restore::Options { incarnation, compares_entries: true, ..restore::Options::default() };
     let mut planner = Planner::new(place(), layout(), target, options);
-    let mut calls = planner.step(now_ms, PlannerEvent::Tick);
+    let mut calls = planner.step(now_ms, TaskEvent::Tick);
     while planner.finished().is_none() {
         let Some(call) = calls.pop() else {
-            calls = planner.step(now_ms + 1, PlannerEvent::Tick);
+            calls = planner.step(now_ms + 1, TaskEvent::Tick);
             assert!(!calls.is_empty() || planner.finished().is_some(), "a planner without a call is finished");
             continue;
         };
         let answered = store.answer(now_ms, call.request).result;
-        calls.extend(planner.step(now_ms, PlannerEvent::Answered { id: call.id, answered }));
+        calls.extend(planner.step(now_ms, TaskEvent::Answered { id: call.id, answered }));
     }
     planner
 }

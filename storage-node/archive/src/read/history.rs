@@ -75,8 +75,8 @@ impl History {
     /// Begins a round, once the last has finished. No query of this round or a later one should be for less than `position`.
     pub fn ask(&mut self, position: Hlc, queries: Vec<Query>) {
         let (at, mut window) = (self.at.clone(), self.task.finished_mut().and_then(|(window, _)| window.take()));
-        self.task.restart(|reader| async move {
-            let (source, mut located) = (Source::new(&reader, at), Vec::<Result<Vec<Piece>, Found>>::new());
+        self.task.restart(|client| async move {
+            let (source, mut located) = (Source::new(&client, at), Vec::<Result<Vec<Piece>, Found>>::new());
             window.take_if(|window| !window.advance(position));
             for query in &queries {
                 let is_lost = located.iter().any(|earlier| matches!(earlier, Err(Found::Lost(_))));
@@ -91,7 +91,7 @@ impl History {
 
     /// Takes an answer or a tick at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
     pub fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
-        self.task.step(now_ms, answer)
+        self.task.step(now_ms, answer.into())
     }
 
     /// The answers of the round in the order of its queries, once all is read.

@@ -31,7 +31,7 @@ pub use held::Held;
 pub(crate) use life::{Folding, ShardFolding};
 pub use life::{LifeSurvey, Lost, Span};
 pub(crate) use source::Source;
-pub use whole::{SurveyEvent, Surveyor};
+pub use whole::Surveyor;
 
 use crate::{
     Place,

@@ -20,7 +20,7 @@ use crate::{
     },
     restore::{End, Goal, ShardPlan, Step, contiguous, pieces_of, read_log},
     store::{ObjectError, Request, Response},
-    task::{Reader, Task},
+    task::{Client, Task},
     write::log::Position,
 };
 use bytes::Bytes;
@@ -71,7 +71,7 @@ pub struct TailReader(Task<Tail>);
 impl TailReader {
     /// Begins with the first step.
     pub fn new(at: ParentReference, requests: Vec<TailRequest>) -> TailReader {
-        TailReader(Task::new(|reader| async move { read(&reader, at, &requests).await.unwrap_or_default() }))
+        TailReader(Task::new(|client| async move { read(&client, at, &requests).await.unwrap_or_default() }))
     }
 
     /// What keeps it from going on, while the store fails.
@@ -86,12 +86,12 @@ impl TailReader {
 
     /// Takes an answer or a tick at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
     pub fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
-        self.0.step(now_ms, answer)
+        self.0.step(now_ms, answer.into())
     }
 }
 
-async fn read(reader: &Reader, at: ParentReference, requests: &[TailRequest]) -> Option<Tail> {
-    let (survey, source) = (read_lineage(reader, at.place.clone(), at.path.clone()).await, Source::new(reader, at.clone()));
+async fn read(client: &Client, at: ParentReference, requests: &[TailRequest]) -> Option<Tail> {
+    let (survey, source) = (read_lineage(client, at.place.clone(), at.path.clone()).await, Source::new(client, at.clone()));
     let mut found = survey.incarnations.get(&at)?.clone();
     let named: Vec<_> =
         requests.iter().filter_map(|request| Some((request, lineage::stretches(&survey, &at, request.shard).pop()?))).collect();
@@ -138,5 +138,5 @@ async fn read_bytes<D: Document>(source: &Source, name: Name) -> Option<Bytes> {
         let bytes = response.into_bytes();
         D::decode(&bytes).map(|_| bytes).map_err(|error| error.to_string())
     };
-    source.reader.large().read(&source.at.place, Request::get(source.key(name)), decode).await.whole()
+    source.client.large().read(&source.at.place, Request::get(source.key(name)), decode).await.whole()
 }

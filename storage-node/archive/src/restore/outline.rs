@@ -11,7 +11,7 @@ use crate::{
         log_object::{LogPlace, RunSummary},
     },
     read::survey::Source,
-    task::Reader,
+    task::Client,
 };
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -96,18 +96,18 @@ impl Outline {
     }
 
     /// The plan again, for a parent in the bucket `here`; none where a checkpoint can no longer be read.
-    pub(super) async fn read_plan(self, reader: &Reader, here: &Place) -> Option<Plan> {
-        let shards = join_all(self.shards.into_iter().map(|shard| shard.read_plan(reader, here))).await;
+    pub(super) async fn read_plan(self, client: &Client, here: &Place) -> Option<Plan> {
+        let shards = join_all(self.shards.into_iter().map(|shard| shard.read_plan(client, here))).await;
         let (parent, shards) = (self.parent.read_in(here), shards.into_iter().collect::<Option<_>>()?);
         Some(Plan { parent, shards, tables: self.tables, feature_level: self.feature_level, end: self.end })
     }
 }
 
 impl ShardOutline {
-    async fn read_plan(self, reader: &Reader, here: &Place) -> Option<ShardPlan> {
+    async fn read_plan(self, client: &Client, here: &Place) -> Option<ShardPlan> {
         let mut base = None;
         if let Some((at, shard, number)) = self.base {
-            let source = Source::new(reader, at.read_in(here));
+            let source = Source::new(client, at.read_in(here));
             let document = source.checkpoint(shard, number).await.whole()?;
             base = Some((source.at, document));
         }

@@ -2,49 +2,35 @@
 
 use super::{Head, Heads, Options, Outline, Plan, PlanError, Planned, RunPlace, Target, plan, window::read_window};
 use crate::{
-    Answered, Call, CallId, Place,
+    Call, Place, TaskEvent,
     format::{layout::Layout, log_object},
     read::survey::{Survey, read_lineage},
     store::{ObjectError, Range, Request, Response},
-    task::{Object, Reader, Task},
+    task::{Client, Object, Task},
 };
 use futures_util::future::join_all;
 use strata_base::FeatureLevel;
-
-/// What happened.
-#[derive(Clone, Debug)]
-pub enum PlannerEvent {
-    /// Begin, or time passed. At least every 100 ms while a request failed.
-    Tick,
-    /// The store answered.
-    Answered {
-        /// Which call.
-        id: CallId,
-        /// What it said.
-        answered: Answered,
-    },
-}
 
 /// The planning of one restore. The same bucket and target give the same plan.
 #[derive(Debug)]
 pub struct Planner(Task<(Option<Survey>, Result<Plan, PlanError>)>);
 
 impl Planner {
-    /// Begins with the first [`PlannerEvent::Tick`].
+    /// Begins with the first [`TaskEvent::Tick`].
     pub fn new(place: Place, layout: Layout, target: Target, options: Options) -> Planner {
         Planner::outlined(place, layout, target, options, None)
     }
 
     /// Takes the plan that an outline gives, if that ends at the target's cuts and its checkpoints are still there. Otherwise plans anew.
     pub fn outlined(place: Place, layout: Layout, target: Target, options: Options, outline: Option<Outline>) -> Planner {
-        Planner(Task::new(|reader| async move {
+        Planner(Task::new(|client| async move {
             if let Some(outline) = outline.filter(|outline| outline.cuts() == target)
-                && let Some(plan) = outline.read_plan(&reader, &place).await
+                && let Some(plan) = outline.read_plan(&client, &place).await
             {
                 return (None, Ok(plan));
             }
-            let lineage = read_lineage(&reader, place, layout).await;
-            let outcome = read_and_plan(&reader, lineage.clone(), &target, &options).await;
+            let lineage = read_lineage(&client, place, layout).await;
+            let outcome = read_and_plan(&client, lineage.clone(), &target, &options).await;
             (Some(lineage), outcome)
         }))
     }
@@ -65,52 +51,52 @@ impl Planner {
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
-    pub fn step(&mut self, now_ms: u64, event: PlannerEvent) -> Vec<Call> {
-        self.0.step(now_ms, if let PlannerEvent::Answered { id, answered } = event { Some((id, answered)) } else { None })
+    pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<Call> {
+        self.0.step(now_ms, event)
     }
 }
 
 /// Plans from a survey that holds only the lineage so far.
-pub(crate) async fn read_and_plan(reader: &Reader, mut lineage: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
+pub(crate) async fn read_and_plan(client: &Client, mut lineage: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
     loop {
-        let plan = plan_once(reader, lineage.clone(), target, options).await?;
+        let plan = plan_once(client, lineage.clone(), target, options).await?;
         // A living cluster may have published a split meanwhile. The log that was read may then delete the keys of a child that the plan lacks.
         let is_open = matches!(target, Target::Latest | Target::Time(_)) && plan.feature_level >= FeatureLevel::SPLITS;
-        if !is_open || !lineage.read_new_splits(reader, &plan.parent, plan.last_write()).await {
+        if !is_open || !lineage.read_new_splits(client, &plan.parent, plan.last_write()).await {
             return Ok(plan);
         }
     }
 }
 
-async fn plan_once(reader: &Reader, mut survey: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
-    read_window(reader, &mut survey, target, options).await?;
+async fn plan_once(client: &Client, mut survey: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
+    read_window(client, &mut survey, target, options).await?;
     let mut heads = Heads::new();
     loop {
         let places = match plan(&survey, target, options, &heads)? {
             Planned::Plan(plan) => return Ok(plan),
             Planned::Need(places) => places,
         };
-        let read = join_all(places.iter().map(|place| read_heads(reader, &survey, place))).await;
+        let read = join_all(places.iter().map(|place| read_heads(client, &survey, place))).await;
         for (place, read) in places.into_iter().zip(read) {
             heads.insert(place, read?);
         }
     }
 }
 
-async fn read_heads(reader: &Reader, survey: &Survey, place: &RunPlace) -> Result<Vec<Head>, PlanError> {
+async fn read_heads(client: &Client, survey: &Survey, place: &RunPlace) -> Result<Vec<Head>, PlanError> {
     let (bucket, key) = (&place.at.place, place.key());
     let run = survey.incarnations.get(&place.at).and_then(|found| found.single_run(place.object, place.run));
     let run = run.expect("a plan cuts and compares only runs that its window left single");
     let request = Request::Get { key: key.clone(), range: Range::From { offset: run.offset, length: run.length } };
-    let reader = reader.sized(run.length);
+    let client = client.sized(run.length);
     let decode = move |response: Response| match log_object::decode_run(&run, response.into_bytes()) {
         Ok(entries) => Ok(entries.iter().map(Head::from).collect::<Vec<Head>>()),
         Err(error) => Err(error.to_string()),
     };
-    match reader.read(bucket, request, decode).await {
+    match client.read(bucket, request, decode).await {
         Object::Whole(heads) => Ok(heads),
         Object::Damaged => {
-            let what = reader.damaged().remove(&(bucket.clone(), key.clone())).unwrap_or_default();
+            let what = client.damaged().remove(&(bucket.clone(), key.clone())).unwrap_or_default();
             Err(PlanError::Damaged { key, what })
         }
         Object::Absent => Err(PlanError::Missing { key }),
@@ -135,9 +121,9 @@ mod tests {
         }
         let mut planner = Planner::new(place(), layout(), Target::Time(5_000), Options::default());
         let length = |call: &Call| if let Request::Get { range: Range::From { length, .. }, .. } = call.request { length } else { 0 };
-        let (mut calls, mut peak) = (planner.step(0, PlannerEvent::Tick), 0);
+        let (mut calls, mut peak) = (planner.step(0, TaskEvent::Tick), 0);
         while let Some(Call { id, request, .. }) = calls.pop() {
-            calls.extend(planner.step(0, PlannerEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
+            calls.extend(planner.step(0, TaskEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
             peak = calls.iter().map(length).sum::<u64>().max(peak);
         }
         assert!(matches!(planner.finished(), Some(Ok(_))), "{:?}", planner.finished());

@@ -1,6 +1,6 @@
 use super::*;
 use crate::{
-    Place,
+    Place, TaskEvent,
     format::{
         documents::{Fork, OwnedIncarnation, Owner},
         layout::LifeId,
@@ -385,10 +385,10 @@ fn run_planner(world: &World, target: Target, faults: PerMille, seed: u64) -> Re
     let mut planner = Planner::new(place(), layout(), target, Options::default());
     for now_ms in (0..10_000_000).step_by(20) {
         let mut events = store.due(now_ms);
-        events.push(PlannerEvent::Tick);
+        events.push(TaskEvent::Tick);
         for event in events {
             for call in planner.step(now_ms, event) {
-                store.submit(now_ms, call, |id, answered| PlannerEvent::Answered { id, answered });
+                store.submit(now_ms, call, |id, answered| TaskEvent::Answered { id, answered });
             }
         }
         if let Some(outcome) = planner.finished() {

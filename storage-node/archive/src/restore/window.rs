@@ -23,7 +23,7 @@ use crate::{
         lineage::{self, Stretch},
         survey::{IncarnationSurvey, Limit, Source, Survey},
     },
-    task::Reader,
+    task::Client,
 };
 use futures_util::future::join_all;
 use log::{End, Goal, read_log};
@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Hlc, ShardId};
 
 /// Adds to a survey of the lineage what a plan for the target needs.
-pub(super) async fn read_window(reader: &Reader, survey: &mut Survey, target: &Target, options: &Options) -> Result<(), PlanError> {
+pub(super) async fn read_window(client: &Client, survey: &mut Survey, target: &Target, options: &Options) -> Result<(), PlanError> {
     let Subject { parent: root, target, shards, .. } = Subject::of(survey, target, options)?;
     let mut open: Vec<ShardId> = shards.iter().map(|shard| shard.shard).collect();
     let (mut at, mut end_ms, mut visited) = (root.clone(), target.last_ms(), BTreeSet::new());
@@ -42,18 +42,18 @@ pub(super) async fn read_window(reader: &Reader, survey: &mut Survey, target: &T
         };
         let pasts: Vec<Vec<Part>> = open.iter().map(parts_of).collect();
         let Some(found) = survey.incarnations.get_mut(&at) else { break };
-        let unfinished = read_incarnation(&Source::new(reader, at), found, &pasts, (&target, end_ms), options).await;
+        let unfinished = read_incarnation(&Source::new(client, at), found, &pasts, (&target, end_ms), options).await;
         let Some(parent) = unfinished.first().and_then(|part| part.stretch.parent.clone()) else { break };
         // A parent elsewhere may be gone, with its bucket, once every shard has a checkpoint of its own.
         let may_be_gone = !found.lacks_checkpoint(unfinished.iter().map(|part| part.stretch.shard));
         let origins_ms = unfinished.iter().filter_map(|part| part.stretch.origin).map(|origin| origin.cut.hlc.millis()).max();
         (open, end_ms) = (unfinished.iter().map(|part| part.shard).collect(), end_ms.min(origins_ms.unwrap_or(0)));
         if !survey.incarnations.contains_key(&parent) && !may_be_gone {
-            survey.read_parent(reader, parent.clone()).await;
+            survey.read_parent(client, parent.clone()).await;
         }
         at = parent;
     }
-    survey.damaged = reader.damaged();
+    survey.damaged = client.damaged();
     Ok(())
 }
 

@@ -2,15 +2,15 @@
 
 use super::*;
 use crate::{
-    Call,
+    Answered, Call, CallId, TaskEvent,
     format::{
         documents::{ClusterDocument, Document, LifeDocument},
         layout::{LifeId, Name},
     },
-    restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
+    restore::{Options, Plan, PlanError, Planner, Target},
     store::{PerMille, SimulatedObjects},
     testing::{INCARNATION, World, at, cut, entries, layout, place},
-    verify::{Depth, RowDecoder, Verifier, VerifyEvent},
+    verify::{Depth, RowDecoder, Verifier},
 };
 use std::collections::{BTreeMap, VecDeque};
 use strata_base::StoreId;
@@ -70,7 +70,7 @@ impl Archive {
             self.world.put_checkpoint(1, 1, self.index / OBJECTS - 1, cut(0, self.index));
             let (document, floor_ms) = (self.newest.clone(), self.floor() * 1_000);
             let mut review = Review::new(Subject { place: place(), layout: layout(), document, floor_ms, pinned: BTreeMap::new() });
-            self.serve(review.step(0, RetentionEvent::Tick), |id, answered| review.step(0, RetentionEvent::Answered { id, answered }));
+            self.serve(review.step(0, TaskEvent::Tick), |id, answered| review.step(0, TaskEvent::Answered { id, answered }));
             self.newest.retention = Some(review.finished().expect("all is answered"));
             self.publish();
         }
@@ -94,8 +94,7 @@ impl Archive {
     /// With the number of requests.
     fn plan(&self, target: Target) -> (Result<Plan, PlanError>, usize) {
         let mut planner = Planner::new(place(), layout(), target, Options::default());
-        let count =
-            self.serve(planner.step(0, PlannerEvent::Tick), |id, answered| planner.step(0, PlannerEvent::Answered { id, answered }));
+        let count = self.serve(planner.step(0, TaskEvent::Tick), |id, answered| planner.step(0, TaskEvent::Answered { id, answered }));
         (planner.finished().expect("all is answered").clone(), count)
     }
 
@@ -168,7 +167,7 @@ fn a_lost_document_hides_no_later_one_and_is_named() {
         archive.replace(Name::Cluster(INCARNATION, number), None);
         archive.check();
         let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| None });
-        archive.serve(verifier.step(0, VerifyEvent::Tick), |id, answered| verifier.step(0, VerifyEvent::Answered { id, answered }));
+        archive.serve(verifier.step(0, TaskEvent::Tick), |id, answered| verifier.step(0, TaskEvent::Answered { id, answered }));
         let damaged = verifier.finished().expect("all is answered").damaged;
         assert_eq!(damaged.into_keys().collect::<Vec<_>>(), [layout().key(Name::Cluster(INCARNATION, number))]);
     }
@@ -215,7 +214,7 @@ fn the_log_of_a_lost_store_is_restored_before_and_after_its_life_is_dropped() {
         assert_eq!(archive.newest.lives.len(), named);
     }
     let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| None });
-    archive.serve(verifier.step(0, VerifyEvent::Tick), |id, answered| verifier.step(0, VerifyEvent::Answered { id, answered }));
+    archive.serve(verifier.step(0, TaskEvent::Tick), |id, answered| verifier.step(0, TaskEvent::Answered { id, answered }));
     let report = verifier.finished().expect("all is answered");
     assert!(report.missing.is_empty() && report.unreferenced.is_empty(), "{report:?}");
 }

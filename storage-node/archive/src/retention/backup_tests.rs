@@ -2,7 +2,7 @@
 
 use super::{tests::run, *};
 use crate::{
-    Call, Cut, Entry,
+    Call, Cut, Entry, TaskEvent,
     format::{
         documents::{
             Backup, BackupRefusal, CheckpointDocument, ClusterDocument, Document, Lifetime, Retention, ShardDocument, TableDocument,
@@ -15,7 +15,7 @@ use crate::{
     restore::{Head, Heads, Options, Plan, PlanError, Planned, RunPlace, Target, plan},
     store::{PerMille, SimulatedObjects},
     testing::{INCARNATION, World, at, entry, layout, place},
-    verify::{Depth, Report, RowDecoder, Verifier, VerifyEvent},
+    verify::{Depth, Report, RowDecoder, Verifier},
     write::checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest, LocalFile},
 };
 use bytes::Bytes;
@@ -230,9 +230,9 @@ impl Cluster {
 
     fn verify(&self) -> Report {
         let mut verifier = Verifier::new(place(), layout(), Depth::Bytes, RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| None });
-        let mut calls = verifier.step(0, VerifyEvent::Tick);
+        let mut calls = verifier.step(0, TaskEvent::Tick);
         while let Some(Call { id, request, .. }) = calls.pop() {
-            calls.extend(verifier.step(0, VerifyEvent::Answered { id, answered: self.world.bucket.answer(0, request).result }));
+            calls.extend(verifier.step(0, TaskEvent::Answered { id, answered: self.world.bucket.answer(0, request).result }));
         }
         verifier.finished().expect("all is answered")
     }

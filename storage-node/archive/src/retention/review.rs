@@ -1,8 +1,8 @@
 //! How far an archive may be trimmed: reads checkpoints and the ends of log objects, each once in its life.
 
-use super::{RetentionEvent, held::HeldLog};
+use super::held::HeldLog;
 use crate::{
-    Answered, Call, Cut, Place,
+    Answered, Call, Cut, Place, TaskEvent,
     format::{
         documents::{CheckpointDocument, ClusterDocument, Document, Retention},
         layout::{Layout, LifeId, Name},
@@ -131,7 +131,7 @@ pub struct Review {
 }
 
 impl Review {
-    /// Has read nothing; begins with the first [`RetentionEvent::Tick`].
+    /// Has read nothing; begins with the first [`TaskEvent::Tick`].
     pub fn new(subject: Subject) -> Review {
         let document = &subject.document;
         let known = document.retention.clone().unwrap_or_default();
@@ -203,8 +203,8 @@ impl Review {
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
-    pub fn step(&mut self, now_ms: u64, event: RetentionEvent) -> Vec<Call> {
-        if let RetentionEvent::Answered { id, answered } = event
+    pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<Call> {
+        if let TaskEvent::Answered { id, answered } = event
             && let Some((ask, reads)) = self.calls.end(id)
         {
             match self.answered(ask, reads, answered) {

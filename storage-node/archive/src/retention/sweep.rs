@@ -1,8 +1,7 @@
 //! The removal of what an agreed document does not keep.
 
-use super::RetentionEvent;
 use crate::{
-    Answered, Call, Place,
+    Answered, Call, Place, TaskEvent,
     format::{
         documents::{CheckpointDocument, Document, Retention},
         layout::{Layout, LifeId, Name, ObjectId, checkpoint_tag},
@@ -79,7 +78,7 @@ pub struct Sweep {
 }
 
 impl Sweep {
-    /// By an agreed document that reads back. Begins with the first [`RetentionEvent::Tick`].
+    /// By an agreed document that reads back. Begins with the first [`TaskEvent::Tick`].
     pub fn new(place: Place, layout: Layout, incarnation: IncarnationId, retention: &Retention) -> Sweep {
         let shards = retention.checkpoints.iter().map(|(shard, first)| Step::Shard(*shard, *first));
         let lives = retention.log.iter().map(|(life, first)| Step::Life(*life, *first, None));
@@ -137,8 +136,8 @@ impl Sweep {
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
-    pub fn step(&mut self, now_ms: u64, event: RetentionEvent) -> Vec<Call> {
-        if let RetentionEvent::Answered { id, answered } = event
+    pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<Call> {
+        if let TaskEvent::Answered { id, answered } = event
             && let Some((ask, reads)) = self.calls.end(id)
         {
             match self.answered(&ask, reads, answered) {

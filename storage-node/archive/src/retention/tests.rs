@@ -1,6 +1,6 @@
 use super::*;
 use crate::{
-    Call, Cut,
+    Call, Cut, TaskEvent,
     format::{
         documents::{Backup, CheckpointDocument, ClusterDocument, Document, FileDocument, Retention},
         layout::{LifeId, Name, ObjectId},
@@ -69,16 +69,16 @@ pub(super) fn run<M, R>(
     bucket: MemoryObjects,
     seed: u64,
     machine: &mut M,
-    step: fn(&mut M, u64, RetentionEvent) -> Vec<Call>,
+    step: fn(&mut M, u64, TaskEvent) -> Vec<Call>,
     finished: fn(&M) -> Option<R>,
 ) -> (R, MemoryObjects) {
     let mut store = Simulated::new(FaultyObjects::new(bucket, faults(), seed), seed);
     for now_ms in (0..100_000_000).step_by(20) {
         let mut events = store.due(now_ms);
-        events.push(RetentionEvent::Tick);
+        events.push(TaskEvent::Tick);
         for event in events {
             for call in step(machine, now_ms, event) {
-                store.submit(now_ms, call, |id, answered| RetentionEvent::Answered { id, answered });
+                store.submit(now_ms, call, |id, answered| TaskEvent::Answered { id, answered });
             }
         }
         if let Some(result) = finished(machine) {
@@ -214,13 +214,13 @@ fn a_sweep_without_the_right_to_delete_ends_and_says_why() {
     let (kept, before) = (review(&world, 50_000, 1), world.bucket.keys());
     let mut sweep = Sweep::new(place(), layout(), INCARNATION, &kept);
     for now_ms in (0..10_000_000).step_by(100) {
-        let mut calls = sweep.step(now_ms, RetentionEvent::Tick);
+        let mut calls = sweep.step(now_ms, TaskEvent::Tick);
         while let Some(Call { id, request, .. }) = calls.pop() {
             let answered = match request {
                 Request::Delete { .. } => Err(ObjectError::new(ErrorClass::AccessDenied, "the key may not delete".to_owned())),
                 request => world.bucket.answer(now_ms, request).result,
             };
-            calls.extend(sweep.step(now_ms, RetentionEvent::Answered { id, answered }));
+            calls.extend(sweep.step(now_ms, TaskEvent::Answered { id, answered }));
         }
         if sweep.finished().is_some() {
             break;
@@ -233,13 +233,13 @@ fn a_sweep_without_the_right_to_delete_ends_and_says_why() {
 
 /// Sweeps a store that never fails; the key behind which each list of log objects began.
 fn log_lists(world: &World, mut sweep: Sweep) -> Vec<Option<String>> {
-    let (mut calls, mut starts) = (sweep.step(0, RetentionEvent::Tick), Vec::new());
+    let (mut calls, mut starts) = (sweep.step(0, TaskEvent::Tick), Vec::new());
     while let Some(Call { id, request, .. }) = calls.pop() {
         match &request {
             Request::List { prefix, after } if prefix.contains("/log/") => starts.push(after.clone()),
             _ => {}
         }
-        calls.extend(sweep.step(0, RetentionEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
+        calls.extend(sweep.step(0, TaskEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
     }
     assert!(sweep.finished().is_some());
     starts

@@ -18,7 +18,7 @@ use crate::{
     limits::{COPY_PATIENCE_MS, COPY_PAUSE_FACTOR, COPY_PERIOD_MS, COPY_REPAIR_MS, COPY_RETRY_MS, COPY_TRUSTED_MS, WATCH_PERIOD_MS},
     read::survey::{Source, read_lineage},
     restore::{Options, PlanError, Target, read_and_plan},
-    task::{Reader, Task},
+    task::{Client, Task},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::ShardId;
@@ -93,14 +93,14 @@ impl CopyCheck {
             }
             let known = self.whole_bases.clone();
             (self.task, self.shards, self.begun_ms) =
-                (Some(Task::new(move |reader| read_ends(reader, at, known, Some(decoder)))), shards, now_ms);
+                (Some(Task::new(move |client| read_ends(client, at, known, Some(decoder)))), shards, now_ms);
         }
     }
 
     /// Takes an answer or a tick, and returns what to ask.
     pub fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
         let Some(task) = &mut self.task else { return Vec::new() };
-        let calls = task.step(now_ms, answer);
+        let calls = task.step(now_ms, answer.into());
         if let Some(ends) = task.finished().cloned() {
             self.finish(now_ms, ends);
         }
@@ -169,15 +169,15 @@ impl CopyCheck {
 
 /// Plans a restore, and looks for the files of its checkpoints, except those of the `known` ones. With a decoder, it looks for their segments, too.
 pub(super) async fn read_ends(
-    reader: Reader,
+    client: Client,
     at: ParentReference,
     known: BTreeSet<Name>,
     decoder: Option<RowDecoder>,
 ) -> Result<Ends, PlanError> {
     let options = Options { incarnation: Some(at.incarnation), omits_files: true, ..Options::default() };
-    let lineage = read_lineage(&reader, at.place.clone(), at.path.clone()).await;
+    let lineage = read_lineage(&client, at.place.clone(), at.path.clone()).await;
     let floor_ms = lineage.incarnations.get(&at).and_then(|found| found.newest()).map_or(0, |newest| newest.floor_ms());
-    let plan = read_and_plan(&reader, lineage, &Target::Latest, &options).await?;
+    let plan = read_and_plan(&client, lineage, &Target::Latest, &options).await?;
     let (mut files, mut bases) = (Files::default(), BTreeMap::new());
     for shard in &plan.shards {
         let Some((place, base)) = &shard.base else { continue };
@@ -185,7 +185,7 @@ pub(super) async fn read_ends(
         if bases.insert(name, base.shard).is_some() || known.contains(&name) {
             continue;
         }
-        let source = Source::new(&reader, place.clone());
+        let source = Source::new(&client, place.clone());
         let document = source.checkpoint(base.shard, base.number).await.whole();
         let document = document.ok_or_else(|| PlanError::Missing { key: source.key(name) })?;
         files.add(&source, &document).await;
@@ -195,7 +195,7 @@ pub(super) async fn read_ends(
             files.add_segments(&source, &document, decoder).await;
         }
     }
-    let losses = files.losses(&reader).await;
+    let losses = files.losses(&client).await;
     bases.retain(|_, shard| !losses.shards.contains(&*shard));
     let indexes = plan.shards.iter().map(|shard| (shard.shard, shard.cut.index)).collect();
     Ok(Ends { indexes, whole_bases: bases.into_keys().collect(), losses })

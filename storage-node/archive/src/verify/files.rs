@@ -11,7 +11,7 @@ use crate::{
     limits::{READS_PER_LIST, SURVEY_CALLS_MAX, WANTED_OBJECTS_MAX},
     read::survey::Source,
     store::{Request, Response},
-    task::Reader,
+    task::Client,
 };
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,7 +63,7 @@ impl Files {
         let decode = move |response: Response| {
             segment::frames(&response.into_bytes()).map(|frames| frames.into_iter().filter_map(of_frame).collect::<Vec<SegmentRow>>())
         };
-        let rows = source.reader.read(&source.at.place, Request::get(key), decode).await.whole().unwrap_or_default();
+        let rows = source.client.read(&source.at.place, Request::get(key), decode).await.whole().unwrap_or_default();
         for row in rows {
             if let Name::Segment(incarnation, owner, ..) = row.name
                 && row.detached == Hlc::ZERO
@@ -74,8 +74,8 @@ impl Files {
         }
     }
 
-    pub(super) async fn losses(mut self, reader: &Reader) -> Losses {
-        self.search(reader).await;
+    pub(super) async fn losses(mut self, client: &Client) -> Losses {
+        self.search(client).await;
         self.losses
     }
 
@@ -83,18 +83,18 @@ impl Files {
         self.wanted.entry((source.at.place.clone(), prefix)).or_default().insert(source.key(name), wanted);
         self.count += 1;
         if self.count >= WANTED_OBJECTS_MAX {
-            self.search(&source.reader).await;
+            self.search(&source.client).await;
         }
     }
 
-    async fn search(&mut self, reader: &Reader) {
+    async fn search(&mut self, client: &Client) {
         self.count = 0;
         for ((place, prefix), mut wanted) in std::mem::take(&mut self.wanted) {
-            remove_listed(reader, &place, &prefix, &mut wanted).await;
+            remove_listed(client, &place, &prefix, &mut wanted).await;
             // A list may lag, so only a read shows that an object is absent.
             let unlisted = Vec::from_iter(wanted);
             for batch in unlisted.chunks(4 * SURVEY_CALLS_MAX) {
-                let heads: Vec<_> = batch.iter().map(|(key, _)| reader.ask(&place, Request::Head { key: key.clone() })).collect();
+                let heads: Vec<_> = batch.iter().map(|(key, _)| client.ask(&place, Request::Head { key: key.clone() })).collect();
                 let answers = join_all(heads).await;
                 for ((key, wanted), answer) in batch.iter().zip(answers) {
                     if !matches!(answer, Some(Response::Size { size }) if wanted.may_have(size)) {
@@ -109,10 +109,10 @@ impl Files {
 }
 
 /// The keys of files are random, so one page with few wanted ones shows that the rest is mostly of other checkpoints, too.
-async fn remove_listed(reader: &Reader, place: &Place, prefix: &str, wanted: &mut BTreeMap<String, Wanted>) {
+async fn remove_listed(client: &Client, place: &Place, prefix: &str, wanted: &mut BTreeMap<String, Wanted>) {
     let mut after = None;
     while wanted.len() > READS_PER_LIST {
-        let (page, more) = reader.list(place, prefix.to_owned(), after.take()).await;
+        let (page, more) = client.list(place, prefix.to_owned(), after.take()).await;
         let before = wanted.len();
         for listed in page {
             if wanted.get(&listed.key).is_some_and(|wanted| wanted.may_have(listed.size)) {

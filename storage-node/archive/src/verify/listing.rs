@@ -3,7 +3,7 @@
 use crate::{
     Place,
     format::layout::{Layout, Name},
-    task::Reader,
+    task::Client,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -73,10 +73,10 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub(super) async fn read(reader: &Reader, place: &Place, layout: &Layout) -> Listing {
+    pub(super) async fn read(client: &Client, place: &Place, layout: &Layout) -> Listing {
         let (mut listing, mut after) = (Listing::default(), None);
         loop {
-            let (objects, more) = reader.list(place, layout.prefix(), after).await;
+            let (objects, more) = client.list(place, layout.prefix(), after).await;
             after = objects.last().filter(|_| more).map(|last| last.key.clone());
             for object in objects {
                 (listing.objects, listing.bytes) = (listing.objects + 1, listing.bytes + object.size);

@@ -51,11 +51,11 @@ pub(super) async fn check(source: &Source, depth: Depth, objects: &[Expected]) -
 
 async fn check_one(source: &Source, depth: Depth, expected: Expected) -> Option<String> {
     let key = source.key(expected.name);
-    let (reader, request) = match depth {
-        Depth::Sizes => (source.reader.clone(), Request::Head { key: key.clone() }),
-        Depth::Bytes if expected.size > PART_BYTES => (source.reader.large(), Request::get(key.clone())),
-        Depth::Bytes => (source.reader.clone(), Request::get(key.clone())),
+    let (client, request) = match depth {
+        Depth::Sizes => (source.client.clone(), Request::Head { key: key.clone() }),
+        Depth::Bytes if expected.size > PART_BYTES => (source.client.large(), Request::get(key.clone())),
+        Depth::Bytes => (source.client.clone(), Request::get(key.clone())),
     };
-    let read = reader.read(&source.at.place, request, move |response| expected.compare(response)).await;
+    let read = client.read(&source.at.place, request, move |response| expected.compare(response)).await;
     matches!(read, Object::Absent).then_some(key)
 }

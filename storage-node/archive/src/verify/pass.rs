@@ -12,7 +12,7 @@ use crate::{
         lineage,
         survey::{Source, Survey, read_lineage},
     },
-    task::Reader,
+    task::Client,
 };
 use std::collections::BTreeSet;
 use strata_base::IncarnationId;
@@ -29,7 +29,7 @@ pub(super) struct Pass {
 impl Pass {
     /// Walks only if there is a decoder. If `suspects` are given and retention moves during the walk, it reports no other object as missing.
     pub(super) async fn run(
-        reader: &Reader,
+        client: &Client,
         began_with: Survey,
         (depth, named_before): (Depth, Names),
         decoder: Option<RowDecoder>,
@@ -41,28 +41,28 @@ impl Pass {
         }
         if let Some(decoder) = decoder {
             for (at, found) in &survey.incarnations {
-                Walk::new(Source::new(reader, at.clone()), found, &mut findings, depth, decoder).run().await;
+                Walk::new(Source::new(client, at.clone()), found, &mut findings, depth, decoder).run().await;
             }
             // The walk may take hours, in which a running cluster trims its archive and restarts nodes.
-            survey = read_again(reader, &survey).await;
+            survey = read_again(client, &survey).await;
             if let Some(suspects) = suspects.filter(|_| retentions(&survey).ne(retentions(&began_with))) {
                 findings.missing.retain(|key| suspects.contains(key));
             }
         }
-        let mut plans = Plans { reader, lineage: &survey, findings: &mut findings, depth };
+        let mut plans = Plans { client, lineage: &survey, findings: &mut findings, depth };
         let (incarnations, backups) = (plans.incarnations().await, plans.backups().await);
         let choice = lineage::choose(&survey, None).map(|at| at.incarnation).map_err(|error| error.to_string());
         Pass { began_with, findings, incarnations, backups, choice }
     }
 
     /// Whether retention has moved on since its start.
-    pub(super) async fn was_overtaken(&self, reader: &Reader) -> bool {
-        retentions(&read_again(reader, &self.began_with).await).ne(retentions(&self.began_with))
+    pub(super) async fn was_overtaken(&self, client: &Client) -> bool {
+        retentions(&read_again(client, &self.began_with).await).ne(retentions(&self.began_with))
     }
 }
 
-async fn read_again(reader: &Reader, lineage: &Survey) -> Survey {
-    read_lineage(reader, lineage.place.clone(), lineage.layout.clone()).await
+async fn read_again(client: &Client, lineage: &Survey) -> Survey {
+    read_lineage(client, lineage.place.clone(), lineage.layout.clone()).await
 }
 
 fn retentions(lineage: &Survey) -> impl Iterator<Item = Option<&Retention>> {

@@ -5,13 +5,13 @@ use crate::{
     format::layout::Name,
     read::survey::{Source, Survey},
     restore::{Options, Plan, PlanError, ShardPlan, Target, read_and_plan},
-    task::Reader,
+    task::Client,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::IncarnationId;
 
 pub(super) struct Plans<'a> {
-    pub(super) reader: &'a Reader,
+    pub(super) client: &'a Client,
     pub(super) lineage: &'a Survey,
     pub(super) findings: &'a mut Findings,
     pub(super) depth: Depth,
@@ -45,7 +45,7 @@ impl Plans<'_> {
     /// A plan is worth something only if what it needs is there and whole.
     async fn plan(&mut self, incarnation: IncarnationId, target: &Target) -> Result<Plan, String> {
         let options = Options { incarnation: Some(incarnation), ..Options::default() };
-        let plan = match read_and_plan(self.reader, self.lineage.clone(), target, &options).await {
+        let plan = match read_and_plan(self.client, self.lineage.clone(), target, &options).await {
             Ok(plan) => plan,
             Err(error) => {
                 self.findings.missing.extend(if let PlanError::Missing { key } = &error { Some(key.clone()) } else { None });
@@ -54,11 +54,11 @@ impl Plans<'_> {
         };
         for shard in &plan.shards {
             let Some((at, document)) = &shard.base else { continue };
-            let source = Source::new(self.reader, at.clone());
+            let source = Source::new(self.client, at.clone());
             let files = document.files.iter().map(|file| Expected::of_file(&source, file)).collect();
             self.findings.check_new(&source, self.depth, files).await;
         }
-        let damaged: BTreeMap<String, String> = self.reader.damaged().into_iter().map(|((_, key), what)| (key, what)).collect();
+        let damaged: BTreeMap<String, String> = self.client.damaged().into_iter().map(|((_, key), what)| (key, what)).collect();
         for keys in plan.shards.iter().flat_map(needed_keys) {
             if let Some((key, what)) = damaged.range(keys.clone()).next() {
                 return Err(PlanError::Damaged { key: key.clone(), what: what.clone() }.to_string());

@@ -43,10 +43,10 @@ fn run(world: &World, mut verifier: Verifier, faults: PerMille) -> Report {
     let mut store = Simulated::new(FaultyObjects::new(world.bucket.fork(), faults, 4), 4);
     for now_ms in (0..10_000_000).step_by(20) {
         let mut events = store.due(now_ms);
-        events.push(VerifyEvent::Tick);
+        events.push(TaskEvent::Tick);
         for event in events {
             for call in verifier.step(now_ms, event) {
-                store.submit(now_ms, call, |id, answered| VerifyEvent::Answered { id, answered });
+                store.submit(now_ms, call, |id, answered| TaskEvent::Answered { id, answered });
             }
         }
         if let Some(report) = verifier.finished() {
@@ -184,12 +184,12 @@ fn what_retention_removes_during_a_verification_is_not_missing_and_a_loss_still_
         };
 
         let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, DECODER);
-        let (mut calls, mut requests) = (verifier.step(0, VerifyEvent::Tick), 0);
+        let (mut calls, mut requests) = (verifier.step(0, TaskEvent::Tick), 0);
         while let Some(Call { id, request, .. }) = calls.pop() {
             if requests == trimmed_before {
                 trim();
             }
-            calls.extend(verifier.step(0, VerifyEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
+            calls.extend(verifier.step(0, TaskEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
             requests += 1;
         }
         let report = verifier.finished().expect("all is answered");

@@ -146,7 +146,7 @@ impl<'a> Walk<'a> {
             let decode = move |response: Response| {
                 segment::frames(&response.into_bytes()).map(|frames| frames.into_iter().filter_map(of_frame).collect::<Vec<SegmentRow>>())
             };
-            let read = self.source.reader.read(&self.source.at.place, Request::get(self.source.key(file.name)), decode).await;
+            let read = self.source.client.read(&self.source.at.place, Request::get(self.source.key(file.name)), decode).await;
             let rows = read.whole().unwrap_or_default();
             needed_by.into_iter().for_each(|backup_ms| self.rows.add(backup_ms, rows.iter().copied()));
         }
@@ -177,7 +177,7 @@ impl<'a> Walk<'a> {
             Some(decoded) => Object::Whole(decoded),
             None => {
                 let decode = move |response: Response| log_object::decode(&response.into_bytes(), at).map_err(|error| error.to_string());
-                self.source.reader.read(&self.source.at.place, Request::get(key.clone()), decode).await
+                self.source.client.read(&self.source.at.place, Request::get(key.clone()), decode).await
             }
         };
         match read {

@@ -20,7 +20,7 @@ use crate::{
     limits::{CLOCK_ERROR_MS, COPY_PATIENCE_MS, LIVES_MARGIN_MS, VERIFY_PASSES_MAX, WATCH_MS_PER_REQUEST, WATCH_PERIOD_MS},
     read::survey::{Source, Survey},
     restore::PlanError,
-    task::{Reader, Task},
+    task::{Client, Task},
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Hlc, ShardId};
@@ -77,7 +77,7 @@ impl HoleWatch {
         let earlier = self.inventory.take().filter(|_| !has_new_term(&self.shards, &shards));
         self.shards.clone_from(&shards);
         (self.round, self.due_ms) = (self.round + 1, Some(now_ms + COPY_PATIENCE_MS));
-        self.task = Some(Task::new(move |reader| search(reader, at, shards, earlier)));
+        self.task = Some(Task::new(move |client| search(client, at, shards, earlier)));
     }
 
     /// The number of the latest round. It takes no answers to the calls of earlier ones.
@@ -89,7 +89,7 @@ impl HoleWatch {
     pub fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
         let Some(task) = &mut self.task else { return Vec::new() };
         let answers = task.answers();
-        let calls = task.step(now_ms, answer);
+        let calls = task.step(now_ms, answer.into());
         if task.answers() > answers {
             // One failed request must not make a long round start again.
             self.due_ms = Some(now_ms + COPY_PATIENCE_MS);
@@ -113,15 +113,15 @@ impl HoleWatch {
     }
 }
 
-async fn search(reader: Reader, at: ParentReference, shards: Shards, earlier: Option<Inventory>) -> Finding {
-    let source = Source::new(&reader, at.clone());
+async fn search(client: Client, at: ParentReference, shards: Shards, earlier: Option<Inventory>) -> Finding {
+    let source = Source::new(&client, at.clone());
     let inventory = read_inventory(&source, &shards).await;
     if inventory.as_ref().zip(earlier.as_ref()).is_some_and(|(now, earlier)| now.continues(earlier)) {
         return Finding { inventory, has_hole: false };
     }
     // Retention may delete what a plan is reading, and an alarm has effects for an hour.
     for _ in 0..VERIFY_PASSES_MAX {
-        match read_ends(reader.clone(), at.clone(), BTreeSet::new(), None).await {
+        match read_ends(client.clone(), at.clone(), BTreeSet::new(), None).await {
             Ok(ends) if ends.problem(&shards).is_none() => return Finding { inventory, has_hole: false },
             // The first checkpoints of an added archive may take hours.
             Err(PlanError::Unfinished { shard, .. }) if !shards.get(&shard).is_some_and(had_checkpoint) => {
@@ -140,7 +140,7 @@ fn had_checkpoint(replica: &ArchivedShard) -> bool {
 
 /// Lists the files of the shards' newest checkpoints, and the log since the oldest of these. None if anything may be missing.
 async fn read_inventory(source: &Source, shards: &Shards) -> Option<Inventory> {
-    let survey = Survey::of_one(&source.reader, &source.at).await;
+    let survey = Survey::of_one(&source.client, &source.at).await;
     let found = survey.incarnations.get(&source.at)?;
     let newest = found.newest()?;
     let (mut files, mut start_ms) = (Files::default(), u64::MAX);
@@ -162,7 +162,7 @@ async fn read_inventory(source: &Source, shards: &Shards) -> Option<Inventory> {
         let first = source.seek_log(life, newest.first_log(life), start_ms).await;
         ends.insert(life, listed_end(source, life, first).await?);
     }
-    files.losses(&source.reader).await.first_key.is_none().then_some(Inventory { document: newest.number, ends })
+    files.losses(&source.client).await.first_key.is_none().then_some(Inventory { document: newest.number, ends })
 }
 
 /// A moment before the first entry of a shard. None unless it began empty.
@@ -175,7 +175,7 @@ fn created_ms(newest: &ClusterDocument, shard: ShardId) -> Option<u64> {
 async fn listed_end(source: &Source, life: LifeId, mut next: u64) -> Option<u64> {
     let mut after = next.checked_sub(1).map(|before| source.log_key(life, before));
     loop {
-        let (page, more) = source.reader.list(&source.at.place, source.at.path.log_prefix(source.at.incarnation, life), after.take()).await;
+        let (page, more) = source.client.list(&source.at.place, source.at.path.log_prefix(source.at.incarnation, life), after.take()).await;
         for listed in page {
             match source.at.path.parse(&listed.key) {
                 Ok(Name::Log(_, _, seq)) if seq == next && listed.size > EMPTY_BYTES => next += 1,

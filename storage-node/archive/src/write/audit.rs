@@ -91,7 +91,7 @@ pub struct Audit(Task<Verdict>);
 impl Audit {
     /// Begins with the first step.
     pub fn new(subject: Subject) -> Audit {
-        Audit(Task::new(|reader| async move { audit(&Source::new(&reader, subject.at.clone()), &subject).await }))
+        Audit(Task::new(|client| async move { audit(&Source::new(&client, subject.at.clone()), &subject).await }))
     }
 
     /// The last error, while the store fails.
@@ -106,7 +106,7 @@ impl Audit {
 
     /// Takes an answer or a tick at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
     pub fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
-        self.0.step(now_ms, answer)
+        self.0.step(now_ms, answer.into())
     }
 }
 
@@ -115,7 +115,7 @@ async fn audit(source: &Source, subject: &Subject) -> Verdict {
     let (number, trusts_volumes) = (subject.agreed.number, planted(Mistake::VolumesTrusted));
     let key = source.key(Name::Cluster(source.at.incarnation, number));
     loop {
-        let found = match source.reader.document(&source.at.place, key.clone(), |_: &ClusterDocument| true).await {
+        let found = match source.client.document(&source.at.place, key.clone(), |_: &ClusterDocument| true).await {
             Object::Whole(stored) if stored == *subject.agreed => examine(source, subject, true).await,
             Object::Whole(_) if !trusts_volumes => return contest(source, subject, number).await,
             Object::Whole(_) | Object::Absent => examine(source, subject, false).await,
@@ -199,7 +199,7 @@ async fn examine(source: &Source, subject: &Subject, is_uploaded: bool) -> Resul
 async fn lost_object(source: &Source, subject: &Subject) -> Option<String> {
     let last = subject.last_object.filter(|last| subject.agreed.first_log(last.life) <= last.seq)?;
     let key = source.log_key(last.life, last.seq);
-    source.reader.ask(&source.at.place, Request::Head { key: key.clone() }).await.is_none().then_some(key)
+    source.client.ask(&source.at.place, Request::Head { key: key.clone() }).await.is_none().then_some(key)
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@
 //! out by [`super::log`] within seconds, and their incarnations never share a key but OWNER.
 
 use crate::{
-    Answered, Call, CallId, Place,
+    Answered, Call, Place, TaskEvent,
     format::{
         documents::{Document, OwnedIncarnation, Owner},
         layout::{Layout, Name},
@@ -62,20 +62,6 @@ pub struct Claim {
     pub retire: Vec<IncarnationId>,
     /// The UID of a KVCluster of the same namespace that Kubernetes, asked live, no longer has.
     pub gone: Option<String>,
-}
-
-/// What happened.
-#[derive(Clone, Debug)]
-pub enum TakeoverEvent {
-    /// Begin, or time passed. At least every second.
-    Tick,
-    /// The store answered.
-    Answered {
-        /// Which call.
-        id: CallId,
-        /// What it said.
-        answered: Answered,
-    },
 }
 
 /// What the host must do.
@@ -225,7 +211,7 @@ pub struct Takeover {
 }
 
 impl Takeover {
-    /// A claim that nothing was done for yet; begins with the first [`TakeoverEvent::Tick`].
+    /// A claim that nothing was done for yet; begins with the first [`TaskEvent::Tick`].
     pub fn new(claim: Claim) -> Takeover {
         let owner = claim.owner.clone();
         Takeover {
@@ -267,9 +253,9 @@ impl Takeover {
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back.
-    pub fn step(&mut self, now_ms: u64, event: TakeoverEvent) -> Vec<TakeoverEffect> {
+    pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<TakeoverEffect> {
         let mut effects = Vec::new();
-        if let TakeoverEvent::Answered { id, answered } = event
+        if let TaskEvent::Answered { id, answered } = event
             && let Some(ask) = self.calls.end(id)
         {
             match self.answered(now_ms, ask, answered, &mut effects) {

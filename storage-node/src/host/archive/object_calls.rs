@@ -7,14 +7,12 @@ use crate::{
 };
 use std::collections::{BTreeMap, VecDeque};
 use strata_archive::{
-    Answered, Call, CallId,
-    restore::{PlannerEvent, fetch::FetchEvent},
-    retention::RetentionEvent,
+    Answered, Call, CallId, TaskEvent,
+    restore::fetch::FetchEvent,
     store::ErrorClass,
     write::{
         checkpoint::CheckpointEvent,
         log::{ArchiveEvent, archive_missing},
-        ownership::TakeoverEvent,
     },
 };
 use strata_base::ShardId;
@@ -127,16 +125,16 @@ impl Archiver {
     fn answer_requester<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Requester, id: CallId, answered: Answered) {
         match machine {
             Requester::Archive => self.step_archive(cx, ArchiveEvent::Answered { id, answered }),
-            Requester::Claim => self.step_claim(cx, TakeoverEvent::Answered { id, answered }),
+            Requester::Claim => self.step_claim(cx, TaskEvent::Answered { id, answered }),
             Requester::Publish => self.document_answered(cx, id, answered),
             Requester::Audit(attempt) | Requester::Ends(attempt) => self.step_audit(cx, attempt, Some((id, answered))),
             Requester::Checkpoint(shard, attempt) => self.step_checkpoint(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
             Requester::Upload(shard, attempt) => self.step_upload(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
-            Requester::Plan(attempt) => self.step_plan(cx, attempt, PlannerEvent::Answered { id, answered }),
+            Requester::Plan(attempt) => self.step_plan(cx, attempt, TaskEvent::Answered { id, answered }),
             Requester::Fetch(attempt) => self.step_fetch(cx, attempt, FetchEvent::Answered { id, answered }),
             Requester::Backfill(attempt) => self.step_backfill(cx, attempt, FetchEvent::Answered { id, answered }),
             Requester::Freeze(attempt) => self.on_segment(cx, attempt, id, answered),
-            Requester::Retention(attempt) => self.step_retention(cx, attempt, RetentionEvent::Answered { id, answered }),
+            Requester::Retention(attempt) => self.step_retention(cx, attempt, TaskEvent::Answered { id, answered }),
             Requester::Recovery(attempt) => self.step_recoveries(cx, attempt, Some((id, answered))),
             Requester::CopyCheck(attempt) => self.step_copy_check(cx, attempt, Some((id, answered))),
             Requester::HoleWatch(round) => self.step_hole_watch(cx, round, Some((id, answered))),

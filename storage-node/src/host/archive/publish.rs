@@ -34,7 +34,7 @@ use bytes::Bytes;
 use state::{Doubt, Stage};
 use std::sync::Arc;
 use strata_archive::{
-    Answered, Call, CallId,
+    Answered, Call, CallId, TaskEvent,
     format::{
         documents::{ChildDocument, ClusterDocument, Document, LifeDocument, MemberDocument, OwnedIncarnation, Owner, ParentReference},
         layout::{LifeId, Name},
@@ -44,7 +44,7 @@ use strata_archive::{
     write::{
         audit::{Audit, Subject, Verdict},
         log::{ArchiveEvent, Fence},
-        ownership::{Claim, Intent, Refusal, Takeover, TakeoverEffect, TakeoverEvent},
+        ownership::{Claim, Intent, Refusal, Takeover, TakeoverEffect},
     },
 };
 use strata_base::{
@@ -75,7 +75,7 @@ impl Archiver {
                 self.begin_claim(cx);
             }
             ClaimState::Claiming if open.publication.takeover.is_none() => self.begin_claim(cx),
-            ClaimState::Claiming | ClaimState::Watching { .. } => self.step_claim(cx, TakeoverEvent::Tick),
+            ClaimState::Claiming | ClaimState::Watching { .. } => self.step_claim(cx, TaskEvent::Tick),
             ClaimState::Refused { .. } => {}
             ClaimState::Taken if open.has_lost_path() && open.publication.may_claim_again(now_ms) => {
                 // A late request of a predecessor may have put its name back. Whoever really lives there is seen by its beat.
@@ -84,7 +84,7 @@ impl Archiver {
             }
             ClaimState::Taken => {
                 if open.publication.takeover.is_some() {
-                    self.step_claim(cx, TakeoverEvent::Tick);
+                    self.step_claim(cx, TaskEvent::Tick);
                 }
                 self.step_documents(cx, first);
             }
@@ -125,10 +125,10 @@ impl Archiver {
         let earlier = open.publication.earlier.take();
         open.publication.takeover = Some(Takeover::new(Claim { place, layout, intent, owner, retire, gone }).after(earlier));
         open.publication.state = ClaimState::Claiming;
-        self.step_claim(cx, TakeoverEvent::Tick);
+        self.step_claim(cx, TaskEvent::Tick);
     }
 
-    pub(super) fn step_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: TakeoverEvent) {
+    pub(super) fn step_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: TaskEvent) {
         let now_ms = cx.env.now.monotonic_ms;
         let is_published = self.is_published(cx.node);
         let Some(takeover) = self.open().and_then(|open| open.publication.takeover.as_mut()) else { return };

@@ -32,13 +32,13 @@ use std::{
     sync::Arc,
 };
 use strata_archive::{
-    Cut, Entry, Place,
+    Cut, Entry, Place, TaskEvent,
     format::{
         documents::FileDocument,
         layout::{Layout, ObjectId},
     },
     restore::{
-        Options, Outline, Plan, Planner, PlannerEvent, Selection, Target,
+        Options, Outline, Plan, Planner, Selection, Target,
         fetch::{Fetch, FetchEffect, FetchEvent},
     },
     store::ObjectError,
@@ -209,13 +209,13 @@ impl Archiver {
                 self.abandon_restore(cx);
                 cx.env.effects.push(Effect::Files(FilesWork::ClearFetched));
             }
-            RestoreState::Planning => self.step_plan(cx, attempt, PlannerEvent::Tick),
+            RestoreState::Planning => self.step_plan(cx, attempt, TaskEvent::Tick),
             RestoreState::Fetching => self.step_fetch(cx, attempt, FetchEvent::Tick),
             RestoreState::Ready | RestoreState::Failed { .. } => {}
         }
     }
 
-    pub(super) fn step_plan<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: PlannerEvent) {
+    pub(super) fn step_plan<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: TaskEvent) {
         let now_ms = cx.env.now.monotonic_ms;
         let Some(restore) = self.restoring(attempt) else { return };
         let Some(planner) = &mut restore.planner else { return };

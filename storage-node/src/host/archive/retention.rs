@@ -14,8 +14,9 @@ use crate::host::event::refused;
 use backups::BackupOrders;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_archive::{
+    TaskEvent,
     format::documents::{ClusterDocument, Retention},
-    retention::{Horizon, RetentionEvent, Review, Subject, Sweep},
+    retention::{Horizon, Review, Subject, Sweep},
     store::ObjectError,
 };
 use strata_base::ShardId;
@@ -135,7 +136,7 @@ impl Archiver {
             open.retaining.published = Some(document.clone());
         }
         if let Some((attempt, _)) = open.retaining.work {
-            return self.step_retention(cx, attempt, RetentionEvent::Tick);
+            return self.step_retention(cx, attempt, TaskEvent::Tick);
         }
         let retaining = &mut open.retaining;
         let (place, layout, incarnation) = (self.settings.place.clone(), self.settings.layout.clone(), document.incarnation);
@@ -169,10 +170,10 @@ impl Archiver {
         if let Some(open) = &mut self.open {
             open.retaining.work = Some((attempt, work));
         }
-        self.step_retention(cx, attempt, RetentionEvent::Tick);
+        self.step_retention(cx, attempt, TaskEvent::Tick);
     }
 
-    pub(super) fn step_retention<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: RetentionEvent) {
+    pub(super) fn step_retention<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: TaskEvent) {
         let now_ms = cx.env.now.monotonic_ms;
         let Some(retaining) = self.open().map(|open| &mut open.retaining) else { return };
         let Some((_, work)) = retaining.work.as_mut().filter(|(known, _)| *known == attempt) else { return };

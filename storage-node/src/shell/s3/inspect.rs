@@ -4,12 +4,12 @@ use super::object_stores::ObjectStores;
 use crate::{bridge::segment_rows, shell::runtime::clock::SystemClock};
 use std::time::Duration;
 use strata_archive::{
-    Answered, Call, CallId, Place,
+    Answered, Call, CallId, Place, TaskEvent,
     format::layout::Layout,
     read::survey::Survey,
-    restore::{Options, Plan, PlanError, Planner, PlannerEvent, Target},
+    restore::{Options, Plan, PlanError, Planner, Target},
     store::ObjectError,
-    verify::{Depth, Report, Verifier, VerifyEvent},
+    verify::{Depth, Report, Verifier},
 };
 use tokio::{task::JoinSet, time::MissedTickBehavior};
 
@@ -38,7 +38,7 @@ impl BucketReader {
     /// Likewise, for any kind of verification.
     pub async fn run_verifier(&self, mut verifier: Verifier, watch: impl FnMut(&Verifier)) -> Result<Report, ObjectError> {
         let step = |verifier: &mut Verifier, now, answer: Option<(CallId, Answered)>| {
-            verifier.step(now, answer.map_or(VerifyEvent::Tick, |(id, answered)| VerifyEvent::Answered { id, answered }))
+            verifier.step(now, answer.map_or(TaskEvent::Tick, |(id, answered)| TaskEvent::Answered { id, answered }))
         };
         self.run(&mut verifier, step, Verifier::problem, Verifier::finished, watch).await
     }
@@ -47,7 +47,7 @@ impl BucketReader {
     pub async fn plan(&self, place: Place, layout: Layout, target: Target, options: Options) -> Result<PlanOutcome, ObjectError> {
         let mut planner = Planner::new(place, layout, target, options);
         let step = |planner: &mut Planner, now, answer: Option<(CallId, Answered)>| {
-            planner.step(now, answer.map_or(PlannerEvent::Tick, |(id, answered)| PlannerEvent::Answered { id, answered }))
+            planner.step(now, answer.map_or(TaskEvent::Tick, |(id, answered)| TaskEvent::Answered { id, answered }))
         };
         let finished = |planner: &Planner| Some((planner.finished()?.clone(), planner.survey()?.clone()));
         self.run(&mut planner, step, Planner::problem, finished, |_| {}).await

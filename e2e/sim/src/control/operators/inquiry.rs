@@ -9,8 +9,9 @@ use crate::{
 };
 use std::{collections::BTreeMap, sync::Arc};
 use strata_archive::{
+    TaskEvent,
     format::layout::Layout,
-    restore::{Planner, PlannerEvent},
+    restore::Planner,
     store::{ErrorClass, ObjectError, Request, Response, SimulatedObjects},
 };
 use strata_operator::{
@@ -76,7 +77,7 @@ fn find(bucket: &Bucket, now: u64, question: &Question) -> Result<Finding, Objec
 
 fn survey(bucket: &Bucket, now: u64, mut planner: Planner) -> Result<Finding, ObjectError> {
     let mut now_ms = now / MILLI;
-    let mut calls = planner.step(now_ms, PlannerEvent::Tick);
+    let mut calls = planner.step(now_ms, TaskEvent::Tick);
     for _ in 0..ROUNDS_MAX {
         if let Some(finding) = found(&planner, time(now)) {
             return Ok(finding);
@@ -84,12 +85,12 @@ fn survey(bucket: &Bucket, now: u64, mut planner: Planner) -> Result<Finding, Ob
         calls = match calls.pop() {
             Some(call) => {
                 let answered = bucket.store.answer(now / MILLI, call.request).result;
-                let more = planner.step(now_ms, PlannerEvent::Answered { id: call.id, answered });
+                let more = planner.step(now_ms, TaskEvent::Answered { id: call.id, answered });
                 calls.into_iter().chain(more).collect()
             }
             None => {
                 now_ms += 100;
-                planner.step(now_ms, PlannerEvent::Tick)
+                planner.step(now_ms, TaskEvent::Tick)
             }
         };
     }

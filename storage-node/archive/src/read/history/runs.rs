@@ -38,7 +38,7 @@ fn is_near(one: &Piece, next: &Piece) -> bool {
 async fn read_together(source: &Source, pieces: &[&Piece]) -> Vec<(Address, Object<Vec<Entry>>)> {
     let (first, last, mut runs) = (pieces[0], &pieces[pieces.len() - 1].run, Vec::new());
     let request = request(source, first, last.offset + last.length - first.run.offset);
-    let bytes = source.reader.ask(&source.at.place, request).await.map(Response::into_bytes).unwrap_or_default();
+    let bytes = source.client.ask(&source.at.place, request).await.map(Response::into_bytes).unwrap_or_default();
     for piece in pieces {
         let start = (piece.run.offset - first.run.offset) as usize;
         // A copy, so that an entry that waits keeps only its own run in memory.
@@ -55,7 +55,7 @@ async fn read_together(source: &Source, pieces: &[&Piece]) -> Vec<(Address, Obje
 /// Reads one run, and again while it does not decode.
 pub(super) async fn read(source: &Source, piece: &Piece) -> Object<Vec<Entry>> {
     let decode = |response: Response| log_object::decode_run(&piece.run, response.into_bytes()).map_err(|error| error.to_string());
-    source.reader.read(&source.at.place, request(source, piece, piece.run.length), decode).await
+    source.client.read(&source.at.place, request(source, piece, piece.run.length), decode).await
 }
 
 fn request(source: &Source, from: &Piece, length: u64) -> Request {

@@ -91,7 +91,7 @@ impl Log {
 impl Window {
     /// Reads the cluster document; none if there is none yet. [`Window::seek`] must follow.
     pub(super) async fn open(source: &Source, position: Hlc, scope: Scope) -> Option<Window> {
-        let survey = Survey::of_one(&source.reader, &source.at).await;
+        let survey = Survey::of_one(&source.client, &source.at).await;
         let floor = Hlc::from_millis(survey.incarnations.get(&source.at)?.newest()?.floor_ms());
         let (source, position, (lives, logs)) = (source.clone(), position.max(floor), Default::default());
         Some(Window { source, survey, floor, position, lives, scope, logs, reached_ms: 0, is_fresh: true, is_whole: true })

@@ -43,7 +43,7 @@ impl Source {
     pub(crate) async fn checkpoints_end(&self, found: &IncarnationSurvey, shard: ShardId, first: u64) -> u64 {
         let mut search = EndSearch::confirming(first);
         while let Some(number) = search.next() {
-            let size = self.reader.ask(&self.at.place, Request::Head { key: self.checkpoint_key(shard, number) }).await;
+            let size = self.client.ask(&self.at.place, Request::Head { key: self.checkpoint_key(shard, number) }).await;
             search.note(number, size.is_some());
         }
         let is_named =

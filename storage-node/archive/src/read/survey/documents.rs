@@ -10,7 +10,7 @@ use crate::{
     limits::{DOCUMENTS_READ_AT_ONCE, LIVES_MARGIN_MS, SEARCH_WIDTH},
     read::search::{EndSearch, guess_end},
     store::{Request, Response},
-    task::{Object, Reader},
+    task::{Client, Object},
 };
 use futures_util::future::{join, join_all};
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,14 +18,14 @@ use strata_base::{Hlc, IncarnationId, ShardId, UnsupportedLevel};
 
 /// Reads the first and the newest document of every incarnation below a path. Parents and children are followed whether OWNER names them or not:
 /// the dead may have put back an OWNER that knows of none.
-pub(crate) async fn read_lineage(reader: &Reader, place: Place, layout: Layout) -> Survey {
-    let owner = reader.document(&place, layout.key(Name::Owner), |_: &Owner| true).await.whole();
+pub(crate) async fn read_lineage(client: &Client, place: Place, layout: Layout) -> Survey {
+    let owner = client.document(&place, layout.key(Name::Owner), |_: &Owner| true).await.whole();
     let mut wanted: BTreeSet<IncarnationId> = owner.iter().flat_map(|owner| &owner.incarnations).map(|one| one.id).collect();
     let (incarnations, children, damaged) = Default::default();
     let mut survey = Survey { place, layout, owner, incarnations, children, damaged, unsupported: None };
     let mut seen = BTreeSet::new();
     while !wanted.is_empty() {
-        let sources: Vec<Source> = wanted.iter().map(|id| Source::new(reader, survey.at(*id))).collect();
+        let sources: Vec<Source> = wanted.iter().map(|id| Source::new(client, survey.at(*id))).collect();
         seen.append(&mut wanted);
         let read = join_all(sources.iter().map(|source| join(source.documents(1), source.children()))).await;
         for (source, (documents, children)) in sources.into_iter().zip(read) {
@@ -36,36 +36,36 @@ pub(crate) async fn read_lineage(reader: &Reader, place: Place, layout: Layout) 
         }
         wanted.retain(|id| !seen.contains(id));
     }
-    survey.damaged = reader.damaged();
+    survey.damaged = client.damaged();
     survey
 }
 
 impl Survey {
     /// Reads the documents of one incarnation, and of no other.
-    pub(crate) async fn of_one(reader: &Reader, at: &ParentReference) -> Survey {
+    pub(crate) async fn of_one(client: &Client, at: &ParentReference) -> Survey {
         let (owner, incarnations, children, damaged, unsupported) = Default::default();
         let mut survey = Survey { place: at.place.clone(), layout: at.path.clone(), owner, incarnations, children, damaged, unsupported };
-        let source = Source::new(reader, at.clone());
+        let source = Source::new(client, at.clone());
         let end = guess_end(1, None, SEARCH_WIDTH, |number| source.has_cluster(number)).await;
         survey.add(at.clone(), source.documents(end).await);
         survey
     }
 
     /// Reads the documents of a parent that lies elsewhere.
-    pub(crate) async fn read_parent(&mut self, reader: &Reader, parent: ParentReference) {
-        let documents = Source::new(reader, parent.clone()).documents(1).await;
+    pub(crate) async fn read_parent(&mut self, client: &Client, parent: ParentReference) {
+        let documents = Source::new(client, parent.clone()).documents(1).await;
         self.add(parent, documents);
-        self.damaged = reader.damaged();
+        self.damaged = client.damaged();
     }
 
     /// Reads the documents of an incarnation again. Whether they name a split up to `until` that was not known.
-    pub(crate) async fn read_new_splits(&mut self, reader: &Reader, at: &ParentReference, until: Hlc) -> bool {
+    pub(crate) async fn read_new_splits(&mut self, client: &Client, at: &ParentReference, until: Hlc) -> bool {
         let children = |survey: &Survey| -> BTreeSet<ShardId> {
             let shards = survey.incarnations.get(at).and_then(IncarnationSurvey::newest).into_iter().flat_map(|newest| &newest.shards);
             shards.filter(|shard| shard.split_from.is_some() && shard.start.hlc <= until).map(|shard| shard.shard).collect()
         };
         let known = children(self);
-        self.read_parent(reader, at.clone()).await;
+        self.read_parent(client, at.clone()).await;
         !children(self).is_subset(&known)
     }
 
@@ -83,14 +83,14 @@ impl Source {
     }
 
     pub(crate) async fn has_cluster(&self, number: u64) -> bool {
-        self.reader.ask(&self.at.place, Request::Head { key: self.cluster_key(number) }).await.is_some()
+        self.client.ask(&self.at.place, Request::Head { key: self.cluster_key(number) }).await.is_some()
     }
 
     async fn children(&self) -> Vec<ChildDocument> {
         let (incarnation, mut children) = (self.at.incarnation, Vec::new());
         for number in 0.. {
             let is_it = move |document: &ChildDocument| (document.incarnation, document.number) == (incarnation, number);
-            match self.reader.document(&self.at.place, self.key(Name::Child(incarnation, number)), is_it).await {
+            match self.client.document(&self.at.place, self.key(Name::Child(incarnation, number)), is_it).await {
                 Object::Whole(child) => children.push(child),
                 Object::Damaged => {}
                 Object::Absent => break,
@@ -133,7 +133,7 @@ impl Source {
             Err(DocumentError::Level(level)) => Ok(Some(level)),
             Err(error) => Err(error.to_string()),
         };
-        self.reader.read(&self.at.place, Request::get(self.cluster_key(number)), decode).await.whole().flatten()
+        self.client.read(&self.at.place, Request::get(self.cluster_key(number)), decode).await.whole().flatten()
     }
 
     /// The lives that may hold entries from `start_ms` on. Reads documents backwards, until one is older than that, or down to `oldest`.
@@ -189,7 +189,7 @@ impl Source {
         }
         let read = self.cluster(number).await;
         if matches!(read, Object::Absent) {
-            self.reader.note_damaged(&self.at.place, self.cluster_key(number), "it is missing, and later ones exist".to_owned());
+            self.client.note_damaged(&self.at.place, self.cluster_key(number), "it is missing, and later ones exist".to_owned());
         }
         read.whole().as_ref().map(ClusterDocument::life_ids)
     }

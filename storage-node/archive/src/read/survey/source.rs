@@ -9,7 +9,7 @@ use crate::{
     },
     limits::{CHECKPOINT_PROBE_BYTES, FOOTER_GUESS_BYTES},
     store::{Range, Request, Response},
-    task::{Object, Reader},
+    task::{Client, Object},
 };
 use bytes::Bytes;
 use serde::Deserialize;
@@ -18,13 +18,13 @@ use strata_base::ShardId;
 /// An incarnation in its bucket.
 #[derive(Clone)]
 pub(crate) struct Source {
-    pub(crate) reader: Reader,
+    pub(crate) client: Client,
     pub(crate) at: ParentReference,
 }
 
 impl Source {
-    pub(crate) fn new(reader: &Reader, at: ParentReference) -> Source {
-        Source { reader: reader.clone(), at }
+    pub(crate) fn new(client: &Client, at: ParentReference) -> Source {
+        Source { client: client.clone(), at }
     }
 
     pub(crate) fn key(&self, name: Name) -> String {
@@ -41,34 +41,34 @@ impl Source {
 
     /// The names on one page of a list.
     pub(super) async fn list(&self, prefix: String, after: Option<String>) -> Vec<Name> {
-        let (objects, _) = self.reader.list(&self.at.place, prefix, after).await;
+        let (objects, _) = self.client.list(&self.at.place, prefix, after).await;
         objects.iter().filter_map(|object| self.at.path.parse(&object.key).ok()).collect()
     }
 
     pub(crate) async fn cluster(&self, number: u64) -> Object<ClusterDocument> {
         let incarnation = self.at.incarnation;
         let is_it = move |document: &ClusterDocument| (document.incarnation, document.number) == (incarnation, number);
-        let read = self.reader.document(&self.at.place, self.key(Name::Cluster(incarnation, number)), is_it).await;
+        let read = self.client.document(&self.at.place, self.key(Name::Cluster(incarnation, number)), is_it).await;
         let Object::Whole(document) = read else { return read };
         Object::Whole(ClusterDocument { parent: document.parent.map(|parent| parent.read_in(&self.at.place)), ..document })
     }
 
     /// The last heartbeat. Nothing needs a damaged one, and the next one replaces it.
     pub(crate) async fn beat(&self) -> Option<Beat> {
-        let response = self.reader.ask(&self.at.place, Request::get(self.key(Name::Beat(self.at.incarnation)))).await?;
+        let response = self.client.ask(&self.at.place, Request::get(self.key(Name::Beat(self.at.incarnation)))).await?;
         Beat::decode(&response.into_bytes()).ok()
     }
 
     pub(crate) async fn checkpoint(&self, shard: ShardId, number: u64) -> Object<CheckpointDocument> {
         let name = (self.at.incarnation, shard, number);
         let is_it = move |document: &CheckpointDocument| (document.incarnation, document.shard, document.number) == name;
-        self.reader.large().document(&self.at.place, self.checkpoint_key(shard, number), is_it).await
+        self.client.large().document(&self.at.place, self.checkpoint_key(shard, number), is_it).await
     }
 
     /// The position of a checkpoint, from the first bytes of its document. No checksum covers them, so this is only a hint.
     pub(super) async fn probe_checkpoint(&self, shard: ShardId, number: u64) -> Option<Cut> {
         let range = Range::From { offset: 0, length: CHECKPOINT_PROBE_BYTES };
-        let head = self.reader.ask(&self.at.place, Request::Get { key: self.checkpoint_key(shard, number), range }).await?;
+        let head = self.client.ask(&self.at.place, Request::Get { key: self.checkpoint_key(shard, number), range }).await?;
         match position_in(&head.into_bytes()) {
             Some(at) => Some(at),
             None => self.checkpoint(shard, number).await.whole().map(|document| document.at),
@@ -83,7 +83,7 @@ impl Source {
             log_object::decode_end(bytes.clone(), size, at).map(|end| (end, bytes)).map_err(|error| error.to_string())
         };
         loop {
-            match self.reader.read(&self.at.place, Request::Get { key: self.log_key(life, seq), range }, decode).await {
+            match self.client.read(&self.at.place, Request::Get { key: self.log_key(life, seq), range }, decode).await {
                 Object::Whole((End::Footer(footer), bytes)) => return Object::Whole((footer, bytes)),
                 Object::Whole((End::Longer(length), _)) if range != Range::All => range = Range::Last(length),
                 // The answer ended early.

@@ -3,40 +3,26 @@
 
 use super::{IncarnationSurvey, LifeSurvey, LogCursor, Source, Survey, read_lineage};
 use crate::{
-    Answered, Call, CallId, Place,
+    Call, Place, TaskEvent,
     format::{
         documents::{Backup, ParentReference},
         layout::Layout,
     },
     limits::FOOTER_GUESS_BYTES,
     store::{ObjectError, Range},
-    task::{Object, Reader, Task},
+    task::{Client, Object, Task},
 };
 use std::collections::BTreeSet;
 use strata_base::ShardId;
-
-/// What happened.
-#[derive(Clone, Debug)]
-pub enum SurveyEvent {
-    /// Begin, or time passed. At least every 100 ms while a request failed.
-    Tick,
-    /// The store answered.
-    Answered {
-        /// Which call.
-        id: CallId,
-        /// What it said.
-        answered: Answered,
-    },
-}
 
 /// The survey of one path.
 #[derive(Debug)]
 pub struct Surveyor(Task<Survey>);
 
 impl Surveyor {
-    /// A survey that has read nothing; begins with the first [`SurveyEvent::Tick`].
+    /// A survey that has read nothing; begins with the first [`TaskEvent::Tick`].
     pub fn new(place: Place, layout: Layout) -> Surveyor {
-        Surveyor(Task::new(|reader| read_all(reader, place, layout)))
+        Surveyor(Task::new(|client| read_all(client, place, layout)))
     }
 
     /// What keeps it from going on, while the store fails.
@@ -50,17 +36,17 @@ impl Surveyor {
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
-    pub fn step(&mut self, now_ms: u64, event: SurveyEvent) -> Vec<Call> {
-        self.0.step(now_ms, if let SurveyEvent::Answered { id, answered } = event { Some((id, answered)) } else { None })
+    pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<Call> {
+        self.0.step(now_ms, event)
     }
 }
 
-async fn read_all(reader: Reader, place: Place, layout: Layout) -> Survey {
-    let mut survey = read_lineage(&reader, place, layout).await;
+async fn read_all(client: Client, place: Place, layout: Layout) -> Survey {
+    let mut survey = read_lineage(&client, place, layout).await;
     let mut queue: Vec<ParentReference> = survey.incarnations.keys().cloned().collect();
     while let Some(at) = queue.pop() {
         let Some(found) = survey.incarnations.get_mut(&at) else { continue };
-        read_incarnation(&Source::new(&reader, at), found).await;
+        read_incarnation(&Source::new(&client, at), found).await;
         let Some(newest) = found.newest() else { continue };
         // A table that was dropped never gets a checkpoint.
         let in_use = newest.shards.iter().filter(|shard| shard.origin.is_some() && !newest.has_ended(shard.shard, u64::MAX));
@@ -68,11 +54,11 @@ async fn read_all(reader: Reader, place: Place, layout: Layout) -> Survey {
         if let Some(parent) = newest.parent.clone().filter(|_| needs_parent)
             && !survey.incarnations.contains_key(&parent)
         {
-            survey.read_parent(&reader, parent.clone()).await;
+            survey.read_parent(&client, parent.clone()).await;
             queue.push(parent);
         }
     }
-    survey.damaged = reader.damaged();
+    survey.damaged = client.damaged();
     survey
 }
 

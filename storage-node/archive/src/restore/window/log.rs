@@ -179,16 +179,16 @@ pub(crate) async fn read_log(source: &Source, found: &mut IncarnationSurvey, goa
 
 /// Moves the frontier until the goals are met, or cannot be. The readers are in the order of their lives.
 async fn advance(mut readers: Vec<LifeReader>, found: &mut IncarnationSurvey, goals: &[&Goal], folding: &Folding, end: End) {
-    found.lives = readers.iter().map(|reader| (reader.life, LifeSurvey::default())).collect();
+    found.lives = readers.iter().map(|client| (client.life, LifeSurvey::default())).collect();
     let mut frontier_ms = end.ms();
     loop {
         let mut behind: Vec<_> =
-            readers.iter_mut().zip(found.lives.values_mut()).filter(|(reader, _)| reader.is_before(frontier_ms)).collect();
+            readers.iter_mut().zip(found.lives.values_mut()).filter(|(client, _)| client.is_before(frontier_ms)).collect();
         for some in behind.chunks_mut(LIVES_READ_AT_ONCE) {
-            join_all(some.iter_mut().map(|(reader, survey)| reader.read_until(frontier_ms, survey, folding))).await;
+            join_all(some.iter_mut().map(|(client, survey)| client.read_until(frontier_ms, survey, folding))).await;
         }
         let needs_more = goals.iter().any(|goal| goal.needs_more(found, frontier_ms, end)) && !planted(Mistake::WindowEndsByMade);
-        if !needs_more || readers.iter().all(|reader| reader.cursor.is_over()) {
+        if !needs_more || readers.iter().all(|client| client.cursor.is_over()) {
             return;
         }
         frontier_ms = frontier_ms.saturating_add(((frontier_ms - end.ms()) / 4).max(FRONTIER_STEP_MS_MIN));

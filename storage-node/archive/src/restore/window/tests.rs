@@ -1,11 +1,11 @@
 use super::*;
 use crate::{
-    Entry,
+    Entry, TaskEvent,
     format::{
         documents::{ClusterDocument, Document, Retention},
         layout::Name,
     },
-    restore::{Outline, Plan, Planner, PlannerEvent, tests::plan_of},
+    restore::{Outline, Plan, Planner, tests::plan_of},
     store::{PerMille, SimulatedObjects},
     story::restore,
     testing::{INCARNATION, World, at, cut, entries, entry},
@@ -126,10 +126,10 @@ fn a_window_gives_the_plan_of_the_whole_archive_and_its_fetch_gives_the_log() {
 fn by_outline(world: &World, plan: &Plan) -> (Result<Plan, PlanError>, usize) {
     let (parent, outline) = (plan.parent.clone(), Outline::from_text(&Outline::of(plan).to_text()));
     let mut planner = Planner::outlined(parent.place, parent.path, plan.cuts(), Options::default(), outline);
-    let (mut calls, mut requests) = (planner.step(0, PlannerEvent::Tick), 0);
+    let (mut calls, mut requests) = (planner.step(0, TaskEvent::Tick), 0);
     while let Some(call) = calls.pop() {
         requests += 1;
-        calls.extend(planner.step(0, PlannerEvent::Answered { id: call.id, answered: world.bucket.answer(0, call.request).result }));
+        calls.extend(planner.step(0, TaskEvent::Answered { id: call.id, answered: world.bucket.answer(0, call.request).result }));
     }
     (planner.finished().expect("memory answers everything").clone(), requests)
 }

@@ -25,7 +25,7 @@ fn run(
     store: FaultyObjects<MemoryObjects>,
     beat_ms: u64,
     for_ms: u64,
-) -> (Option<TakeoverEffect>, u64, Simulated<TakeoverEvent>) {
+) -> (Option<TakeoverEffect>, u64, Simulated<TaskEvent>) {
     run_takeover(Takeover::new(claim), store, beat_ms, for_ms)
 }
 
@@ -35,7 +35,7 @@ fn run_takeover(
     store: FaultyObjects<MemoryObjects>,
     beat_ms: u64,
     for_ms: u64,
-) -> (Option<TakeoverEffect>, u64, Simulated<TakeoverEvent>) {
+) -> (Option<TakeoverEffect>, u64, Simulated<TaskEvent>) {
     let mut store = Simulated::new(store, 5);
     let mut outcome = None;
     for now_ms in (0..for_ms).step_by(100) {
@@ -44,11 +44,11 @@ fn run_takeover(
             store.bucket().tamper(&layout().key(Name::Beat(INCARNATION)), |_| Some(beat.encode()));
         }
         let mut events = store.due(now_ms);
-        events.push(TakeoverEvent::Tick);
+        events.push(TaskEvent::Tick);
         for event in events {
             for effect in takeover.step(now_ms, event) {
                 match effect {
-                    TakeoverEffect::Call(call) => store.submit(now_ms, call, |id, answered| TakeoverEvent::Answered { id, answered }),
+                    TakeoverEffect::Call(call) => store.submit(now_ms, call, |id, answered| TaskEvent::Answered { id, answered }),
                     end => {
                         assert_eq!(outcome, None, "an end comes once");
                         outcome = Some((end, now_ms));
@@ -111,10 +111,10 @@ fn a_claimant_that_was_first_to_end_its_watch_is_watched_in_turn() {
         if now_ms == 87_000 {
             bucket.inner().tamper(&key(), |_| Some(first.encode()));
         }
-        let mut effects = takeover.step(now_ms, TakeoverEvent::Tick);
+        let mut effects = takeover.step(now_ms, TaskEvent::Tick);
         while let Some(TakeoverEffect::Call(call)) = effects.pop() {
             let answered = bucket.answer(now_ms, call.request).result;
-            effects.extend(takeover.step(now_ms, TakeoverEvent::Answered { id: call.id, answered }));
+            effects.extend(takeover.step(now_ms, TaskEvent::Answered { id: call.id, answered }));
         }
     }
     assert_eq!((bucket.inner().peek(&key()), takeover.watched()), (Some(first.encode()), Some(&first)));
@@ -123,7 +123,7 @@ fn a_claimant_that_was_first_to_end_its_watch_is_watched_in_turn() {
 /// Runs a claim beside a beat that is given for each moment, until it ends or writes OWNER, which is no effect; and when that is, in milliseconds.
 fn watch(mut takeover: Takeover, from_ms: u64, mut beat: impl FnMut(u64) -> Option<Bytes>) -> (Option<TakeoverEffect>, u64) {
     for now_ms in (from_ms..from_ms + 300_000).step_by(500) {
-        let mut effects = takeover.step(now_ms, TakeoverEvent::Tick);
+        let mut effects = takeover.step(now_ms, TaskEvent::Tick);
         while let Some(effect) = effects.pop() {
             let TakeoverEffect::Call(call) = effect else { return (Some(effect), now_ms) };
             let answered = match &call.request {
@@ -132,7 +132,7 @@ fn watch(mut takeover: Takeover, from_ms: u64, mut beat: impl FnMut(u64) -> Opti
                 _ => return (None, now_ms),
             };
             let answered = answered.map(|bytes| Response::Bytes { size: bytes.len() as u64, bytes });
-            effects.extend(takeover.step(now_ms, TakeoverEvent::Answered { id: call.id, answered }));
+            effects.extend(takeover.step(now_ms, TaskEvent::Answered { id: call.id, answered }));
         }
     }
     panic!("it ends")
@@ -221,10 +221,10 @@ fn an_outage_while_watching_does_not_count_as_standing() {
         _ => Err(ObjectError::new(ErrorClass::Timeout, "no answer")),
     };
     for now_ms in (0..400_000).step_by(500) {
-        let mut effects = takeover.step(now_ms, TakeoverEvent::Tick);
+        let mut effects = takeover.step(now_ms, TaskEvent::Tick);
         while let Some(effect) = effects.pop() {
             let TakeoverEffect::Call(call) = &effect else { panic!("nothing is decided while the store is out: {effect:?}") };
-            let event = TakeoverEvent::Answered { id: call.id, answered: answers(&effect, now_ms) };
+            let event = TaskEvent::Answered { id: call.id, answered: answers(&effect, now_ms) };
             effects.extend(takeover.step(now_ms, event));
         }
     }
