@@ -69,11 +69,26 @@ struct Pending {
     place: Place,
     request: Request,
     permits: usize,
-    is_repeated: bool,
+    on_failure: OnFailure,
+    check: Check,
     failures: u32,
     waker: Option<Waker>,
     answer: Option<Result<Option<Response>, ObjectError>>,
 }
+
+/// What the task does when a request fails.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnFailure {
+    /// Reports the problem, pauses, and sends the request again.
+    Repeat,
+    /// Reports the problem, pauses, and returns the error to the code.
+    Return,
+    /// Only returns the error.
+    Ignore,
+}
+
+/// Says why the bytes of an object are damaged, which then counts as a failure of the store.
+type Check = fn(&[u8]) -> Result<(), String>;
 
 /// Whether the code can go on.
 struct Woken(AtomicBool);
@@ -193,15 +208,19 @@ impl<T> Task<T> {
     fn deliver(&mut self, now_ms: u64, ticket: u64, answered: Answered) {
         let mut shared = self.client.lock();
         let Some(pending) = shared.requests.get_mut(&ticket) else { return };
-        let answer = expected(&pending.request, answered);
-        self.problem = answer.as_ref().err().cloned();
-        if answer.is_ok() {
-            self.answers += 1;
-            self.backoff.succeed();
-        } else {
-            self.backoff.fail(now_ms);
+        let answer = expected(&pending.request, pending.check, answered);
+        match &answer {
+            Ok(_) => {
+                (self.answers, self.problem) = (self.answers + 1, None);
+                self.backoff.succeed();
+            }
+            Err(_) if pending.on_failure == OnFailure::Ignore => {}
+            Err(error) => {
+                self.problem = Some(error.clone());
+                self.backoff.fail(now_ms);
+            }
         }
-        if answer.is_err() && pending.is_repeated {
+        if answer.is_err() && pending.on_failure == OnFailure::Repeat {
             pending.failures = pending.failures.saturating_add(1);
             self.has_given_up = Some(pending.failures) == self.attempts_max;
             shared.queue.push_front(ticket);
@@ -219,11 +238,15 @@ impl<T> fmt::Debug for Task<T> {
 }
 
 /// A response of the kind that the request asks for, or none for an absent object.
-fn expected(request: &Request, answered: Answered) -> Result<Option<Response>, ObjectError> {
+fn expected(request: &Request, check: Check, answered: Answered) -> Result<Option<Response>, ObjectError> {
+    if let Ok(Response::Bytes { bytes, .. }) = &answered {
+        check(bytes).map_err(|reason| ObjectError::damaged(request.key(), reason))?;
+    }
     match (request, answered) {
         (Request::Get { .. }, Ok(response @ Response::Bytes { .. }))
         | (Request::Head { .. }, Ok(response @ Response::Size { .. }))
-        | (Request::Put { .. } | Request::Delete { .. }, Ok(response @ Response::Done))
+        | (Request::Put { .. } | Request::Delete { .. } | Request::AbortUpload { .. }, Ok(response @ Response::Done))
+        | (Request::ListUploads { .. }, Ok(response @ Response::Uploads { .. }))
         | (Request::List { .. }, Ok(response @ Response::Page { .. })) => Ok(Some(response)),
         (_, Ok(_)) => Err(ObjectError::new(ErrorClass::Internal, format!("{}: not an answer to what was asked", request.key()))),
         (_, Err(error)) if error.is_not_found() && !matches!(request, Request::Put { .. }) => Ok(None),

@@ -1,6 +1,6 @@
 //! The handle by which the code of a task uses the store and the clock.
 
-use super::{Pending, Shared};
+use super::{Check, OnFailure, Pending, Shared};
 use crate::{
     Place,
     format::documents::Document,
@@ -97,18 +97,32 @@ impl Client {
 
     /// The store's response; none where it has no such object. The task repeats a request that fails.
     pub(crate) async fn ask(&self, place: &Place, request: Request) -> Option<Response> {
-        self.send(place, request, true).await.expect("a repeated request never returns its failure")
+        self.send(place, request, OnFailure::Repeat, |_| Ok(())).await.expect("a repeated request never returns its failure")
     }
 
     /// Like [`Client::ask`], but returns a failure: for a write that must not be repeated without checking its precondition again. The task
     /// still pauses before its next request.
     pub(crate) async fn ask_once(&self, place: &Place, request: Request) -> Result<Option<Response>, ObjectError> {
-        self.send(place, request, false).await
+        self.send(place, request, OnFailure::Return, |_| Ok(())).await
     }
 
-    async fn send(&self, place: &Place, request: Request, is_repeated: bool) -> Result<Option<Response>, ObjectError> {
+    /// One attempt at a request that nothing depends on. Its failure is not reported, and causes no pause.
+    pub(crate) async fn ask_best_effort(&self, place: &Place, request: Request) -> Option<Response> {
+        self.send(place, request, OnFailure::Ignore, |_| Ok(())).await.ok().flatten()
+    }
+
+    /// Reads a document until it decodes or is absent. Meanwhile the damage is the task's problem.
+    pub(crate) async fn intact_document<D: Document>(&self, place: &Place, key: String) -> Option<D> {
+        let check: Check = |bytes| D::decode(bytes).map(drop).map_err(|error| error.to_string());
+        let answer = self.send(place, Request::get(key), OnFailure::Repeat, check).await;
+        let response = answer.expect("a repeated request never returns its failure")?;
+        Some(D::decode(&response.into_bytes()).expect("the task has checked it"))
+    }
+
+    async fn send(&self, place: &Place, request: Request, on_failure: OnFailure, check: Check) -> Result<Option<Response>, ObjectError> {
         let ticket = self.ticket();
-        let pending = Pending { place: place.clone(), request, permits: self.permits, is_repeated, failures: 0, waker: None, answer: None };
+        let pending =
+            Pending { place: place.clone(), request, permits: self.permits, on_failure, check, failures: 0, waker: None, answer: None };
         self.lock().requests.insert(ticket.number, pending);
         self.lock().queue.push_back(ticket.number);
         poll_fn(|context| {

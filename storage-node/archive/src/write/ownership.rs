@@ -21,14 +21,14 @@
 //! out by [`super::log`] within seconds, and their incarnations never share a key but OWNER.
 
 use crate::{
-    Answered, Call, Place, TaskEvent,
+    Call, Place, TaskEvent,
     format::{
         documents::{Document, OwnedIncarnation, Owner},
         layout::{Layout, Name},
     },
     limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED, SIGHTING_AGE_MS_MAX},
-    store::{ErrorClass, ObjectError, Request, Response, Upload},
-    task::calls::{Backoff, Calls},
+    store::{ObjectError, Request, Response, Upload},
+    task::{Client, Progress, Task},
 };
 use bytes::Bytes;
 use strata_base::{
@@ -131,47 +131,6 @@ pub fn decide(found: Option<&Owner>, claim: &Claim) -> Decision {
     if gone { Decision::Write } else { Decision::Watch(found.incarnation) }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Ask {
-    Owner,
-    Beat,
-    WriteOwner,
-    ReadBack,
-    ListUploads,
-    Abort,
-}
-
-#[derive(Debug)]
-enum State {
-    Reading,
-    Watching(Watch),
-    /// The beat has stood. Reads OWNER again, since another claimant may have watched the same beat and been first.
-    Confirming,
-    Writing,
-    ReadingBack,
-    /// Lists a page of unfinished uploads.
-    Listing(Option<Upload>),
-    /// Aborts those of a page, and then goes on to the next page.
-    Aborting {
-        left: Vec<Upload>,
-        next: Option<Upload>,
-    },
-    Done,
-}
-
-/// A beat that is being watched.
-#[derive(Debug)]
-struct Watch {
-    incarnation: IncarnationId,
-    seen: Option<Sighting>,
-    /// What was read once, and differs from what was seen.
-    news: Option<Option<Bytes>>,
-    /// How often it moved.
-    moves: u32,
-    /// When this claim first read it.
-    since_ms: Option<u64>,
-}
-
 /// A beat that was seen to stand, in milliseconds of the clock that the claim is stepped by.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sighting {
@@ -198,234 +157,186 @@ const LIVING_WATCHED_MS: u64 = 2 * BEAT_PERIOD_MS;
 /// The take-over of a path.
 #[derive(Debug)]
 pub struct Takeover {
-    claim: Claim,
-    found: Option<Owner>,
-    owner: Owner,
-    state: State,
-    /// What an earlier claimant saw.
-    earlier: Option<Sighting>,
-    calls: Calls<Ask>,
-    backoff: Backoff,
-    look_at_ms: u64,
-    problem: Option<ObjectError>,
+    task: Task<()>,
+    status: Progress<Status>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Status {
+    watched: Option<Owner>,
+    /// That of an earlier claimant, until this one has read the beat.
+    sighting: Option<Sighting>,
+    /// The result, until the host is told.
+    result: Option<TakeoverEffect>,
 }
 
 impl Takeover {
     /// A claim that nothing was done for yet; begins with the first [`TaskEvent::Tick`].
     pub fn new(claim: Claim) -> Takeover {
-        let owner = claim.owner.clone();
-        Takeover {
-            claim,
-            found: None,
-            owner,
-            state: State::Reading,
-            earlier: None,
-            calls: Calls::default(),
-            backoff: Backoff::default(),
-            look_at_ms: 0,
-            problem: None,
-        }
+        let status = Progress::default();
+        Takeover { task: Task::new(|client| Claimant { client, claim, status: status.clone(), look_at_ms: 0 }.run()), status }
     }
 
     /// The claim, after what an earlier claimant of this cluster saw of the beat. It counts where the same beat still stands, and unless it is too
     /// old: whoever the path belongs to may have taken it anew since.
     #[must_use]
     pub fn after(self, earlier: Option<Sighting>) -> Takeover {
-        Takeover { earlier, ..self }
+        self.status.update(|status| status.sighting = earlier);
+        self
     }
 
     /// What was seen of the beat that is watched, by this claimant or by an earlier one.
-    pub fn sighting(&self) -> Option<&Sighting> {
-        match &self.state {
-            State::Watching(Watch { seen: Some(seen), .. }) => Some(seen),
-            _ => self.earlier.as_ref(),
-        }
+    pub fn sighting(&self) -> Option<Sighting> {
+        self.status.get().sighting
     }
 
     /// What keeps it from going on, while the store fails.
     pub fn problem(&self) -> Option<&ObjectError> {
-        self.problem.as_ref()
+        self.task.problem()
     }
 
     /// The owner whose beat is being watched.
-    pub fn watched(&self) -> Option<&Owner> {
-        if matches!(self.state, State::Watching(_)) { self.found.as_ref() } else { None }
+    pub fn watched(&self) -> Option<Owner> {
+        self.status.get().watched
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back.
     pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<TakeoverEffect> {
-        let mut effects = Vec::new();
-        if let TaskEvent::Answered { id, answered } = event
-            && let Some(ask) = self.calls.end(id)
-        {
-            match self.answered(now_ms, ask, answered, &mut effects) {
-                Ok(()) => {
-                    self.backoff.succeed();
-                    self.problem = None;
-                }
-                Err(error) => {
-                    self.backoff.fail(now_ms);
-                    self.problem = Some(error);
-                }
+        let (calls, mut result) = (self.task.step(now_ms, event), None);
+        self.status.update(|status| result = status.result.take());
+        // The result comes first, so that the host can stop before any upload is aborted.
+        result.into_iter().chain(calls.into_iter().map(TakeoverEffect::Call)).collect()
+    }
+}
+
+/// The code of a [`Takeover`].
+struct Claimant {
+    client: Client,
+    claim: Claim,
+    status: Progress<Status>,
+    /// When the next read of a beat is due.
+    look_at_ms: u64,
+}
+
+impl Claimant {
+    async fn run(mut self) {
+        match self.take_path().await {
+            Ok(owner) => {
+                self.status.update(|status| status.result = Some(TakeoverEffect::Taken(owner)));
+                self.abort_uploads().await;
             }
+            Err(refusal) => self.status.update(|status| status.result = Some(TakeoverEffect::Refused(refusal))),
         }
-        if self.calls.len() == 0 && self.backoff.is_due(now_ms) {
-            self.ask(now_ms, &mut effects);
-        }
-        effects
     }
 
-    fn ask(&mut self, now_ms: u64, effects: &mut Vec<TakeoverEffect>) {
-        let layout = &self.claim.layout;
-        let owner_key = layout.key(Name::Owner);
-        let (ask, request) = match &mut self.state {
-            State::Reading | State::Confirming => (Ask::Owner, Request::get(owner_key)),
-            State::Watching(Watch { incarnation, .. }) if self.look_at_ms <= now_ms => {
-                self.look_at_ms = now_ms + LOOK_MS;
-                (Ask::Beat, Request::get(layout.key(Name::Beat(*incarnation))))
-            }
-            State::Writing => (Ask::WriteOwner, Request::put(owner_key, self.owner.encode())),
-            State::ReadingBack => (Ask::ReadBack, Request::get(owner_key)),
-            State::Listing(after) => (Ask::ListUploads, Request::ListUploads { prefix: layout.prefix(), after: after.take() }),
-            State::Aborting { left, next } => match left.pop() {
-                Some(Upload { key, upload }) => (Ask::Abort, Request::AbortUpload { key, upload }),
-                None => {
-                    self.state = next.take().map_or(State::Done, |next| State::Listing(Some(next)));
-                    return self.ask(now_ms, effects);
-                }
-            },
-            State::Watching(_) | State::Done => return,
-        };
-        let id = self.calls.begin(ask);
-        effects.push(TakeoverEffect::Call(Call { id, place: self.claim.place.clone(), request }));
-    }
-
-    fn answered(&mut self, now_ms: u64, ask: Ask, answered: Answered, effects: &mut Vec<TakeoverEffect>) -> Result<(), ObjectError> {
-        match ask {
-            Ask::Owner => {
-                let found = present(answered)?.map(|bytes| self.owner_of(&bytes)).transpose()?;
-                if matches!(self.state, State::Confirming) && found == self.found {
-                    self.write(found);
-                } else {
-                    self.decide(found, effects);
-                }
-            }
-            Ask::Beat => self.look(now_ms, present(answered)?, effects),
-            Ask::WriteOwner => {
-                answered?;
-                self.state = State::ReadingBack;
-            }
-            Ask::ReadBack => {
-                let found = present(answered)?.map(|bytes| self.owner_of(&bytes)).transpose()?;
-                if found.as_ref() == Some(&self.owner) {
-                    self.take(effects);
-                } else {
-                    // Somebody else wrote in between, or the store has not kept it: decide again from what is there.
-                    self.decide(found, effects);
-                }
-            }
-            Ask::ListUploads => {
-                self.state = State::Done;
-                if let Ok(Response::Uploads { mut uploads, next }) = answered {
-                    uploads.retain(|upload| self.is_of_predecessor(&upload.key));
-                    self.state = State::Aborting { left: uploads, next };
-                }
-            }
-            Ask::Abort => {}
-        }
-        Ok(())
-    }
-
-    /// Our own nodes may upload by now, and another cluster's path may lie below ours.
-    fn is_of_predecessor(&self, key: &str) -> bool {
-        let layout = &self.claim.layout;
-        layout.parse(key).is_ok() && !key.starts_with(&layout.incarnation_prefix(self.owner.incarnation))
-    }
-
-    fn owner_of(&self, bytes: &[u8]) -> Result<Owner, ObjectError> {
-        Owner::decode(bytes).map_err(|error| ObjectError::damaged(&self.claim.layout.key(Name::Owner), error))
-    }
-
-    fn decide(&mut self, found: Option<Owner>, effects: &mut Vec<TakeoverEffect>) {
+    async fn take_path(&mut self) -> Result<Owner, Refusal> {
         let path = self.claim.layout.path().to_owned();
-        match (decide(found.as_ref(), &self.claim), found) {
-            (Decision::Write, found) => self.write(found),
-            (Decision::Ours, found) => {
-                self.owner = found.unwrap_or_else(|| self.owner.clone());
-                self.take(effects);
+        let mut found = self.read_owner().await;
+        loop {
+            match (decide(found.as_ref(), &self.claim), found.clone().map(Box::new)) {
+                (Decision::Write, _) | (_, None) => {}
+                (Decision::Ours, Some(owner)) => return Ok(*owner),
+                (Decision::InUse, Some(owner)) if owner.succeeds(self.claim.owner.incarnation) => {
+                    return Err(Refusal::TakenOver { path, owner });
+                }
+                (Decision::InUse, Some(owner)) => return Err(Refusal::PathInUse { path, owner }),
+                (Decision::Watch(incarnation), Some(owner)) => {
+                    self.status.update(|status| status.watched = found);
+                    let is_alive = self.is_alive(incarnation).await;
+                    self.status.update(|status| (status.watched, status.sighting) = (None, None));
+                    if is_alive {
+                        return Err(Refusal::OwnerLives { path, owner });
+                    }
+                    // Another claimant may have watched the same beat and been first.
+                    found = self.read_owner().await;
+                    if found != Some(*owner) {
+                        continue;
+                    }
+                }
             }
-            (Decision::Watch(incarnation), found) => {
-                self.found = found;
-                self.state = State::Watching(Watch { incarnation, seen: None, news: None, moves: 0, since_ms: None });
-            }
-            (Decision::InUse, found) => {
-                let owner = Box::new(found.unwrap_or_else(|| self.owner.clone()));
-                self.state = State::Done;
-                let has_lost = owner.succeeds(self.claim.owner.incarnation);
-                let refusal = if has_lost { Refusal::TakenOver { path, owner } } else { Refusal::PathInUse { path, owner } };
-                effects.push(TakeoverEffect::Refused(refusal));
-            }
+            // A repeated PUT is no worse than a late one, which every owner must expect.
+            let put = Request::put(self.claim.layout.key(Name::Owner), self.next_owner(found).encode());
+            self.client.ask(&self.claim.place, put).await;
+            // It reads back as ours, unless somebody else wrote in between or the store has not kept it.
+            found = self.read_owner().await;
         }
     }
 
-    fn look(&mut self, now_ms: u64, beat: Option<Bytes>, effects: &mut Vec<TakeoverEffect>) {
-        let State::Watching(watch) = &mut self.state else { return };
-        let first = Sighting { incarnation: watch.incarnation, beat: beat.clone(), first_ms: now_ms, last_ms: now_ms };
+    async fn read_owner(&self) -> Option<Owner> {
+        self.client.intact_document(&self.claim.place, self.claim.layout.key(Name::Owner)).await
+    }
+
+    /// Watches the beat until it has stood for long enough, or has kept moving.
+    async fn is_alive(&mut self, incarnation: IncarnationId) -> bool {
+        let mut read = self.read_beat(incarnation).await;
+        let since_ms = read.first_ms;
         let stands = |earlier: &Sighting| {
-            (earlier.incarnation, &earlier.beat) == (first.incarnation, &beat)
-                && now_ms.saturating_sub(earlier.last_ms) <= SIGHTING_AGE_MS_MAX
+            (earlier.incarnation, &earlier.beat) == (incarnation, &read.beat)
+                && since_ms.saturating_sub(earlier.last_ms) <= SIGHTING_AGE_MS_MAX
         };
-        let earlier = self.earlier.take().filter(stands);
-        let since_ms = *watch.since_ms.get_or_insert(now_ms);
-        let seen = watch.seen.get_or_insert_with(|| earlier.unwrap_or_else(|| first.clone()));
-        if seen.beat == beat {
-            (seen.last_ms, watch.news) = (now_ms, None);
-            let has_stood = now_ms.saturating_sub(seen.first_ms) >= BEAT_PERIOD_MS * BEAT_PERIODS_WATCHED;
-            if has_stood || planted(Mistake::OwnerUnwatched) {
-                self.state = State::Confirming;
+        let mut seen = self.status.get().sighting.filter(stands).unwrap_or_else(|| read.clone());
+        let (mut previous, mut moves) = (read.beat.clone(), 0);
+        loop {
+            let now_ms = read.last_ms;
+            if read.beat == seen.beat {
+                seen.last_ms = now_ms;
+                if now_ms.saturating_sub(seen.first_ms) >= BEAT_PERIOD_MS * BEAT_PERIODS_WATCHED || planted(Mistake::OwnerUnwatched) {
+                    return false;
+                }
+            } else if read.beat == previous {
+                (seen, moves) = (read.clone(), moves + 1);
+                if moves >= MOVES_OF_THE_LIVING && now_ms.saturating_sub(since_ms) >= LIVING_WATCHED_MS {
+                    return true;
+                }
+            } else {
+                // A bit may have flipped on the way: read again at once.
+                self.look_at_ms = now_ms;
             }
-        } else if watch.news.as_ref() == Some(&beat) {
-            (*seen, watch.news) = (first, None);
-            watch.moves += 1;
-            if watch.moves >= MOVES_OF_THE_LIVING && now_ms.saturating_sub(since_ms) >= LIVING_WATCHED_MS {
-                let path = self.claim.layout.path().to_owned();
-                let owner = Box::new(self.found.clone().unwrap_or_else(|| self.owner.clone()));
-                self.state = State::Done;
-                effects.push(TakeoverEffect::Refused(Refusal::OwnerLives { path, owner }));
+            self.status.update(|status| status.sighting = Some(seen.clone()));
+            previous = read.beat;
+            read = self.read_beat(incarnation).await;
+        }
+    }
+
+    /// The next read that succeeds. Failed ones keep the same pace.
+    async fn read_beat(&mut self, incarnation: IncarnationId) -> Sighting {
+        loop {
+            self.client.sleep_until(self.look_at_ms).await;
+            self.look_at_ms = self.client.now_ms() + LOOK_MS;
+            let get = Request::get(self.claim.layout.key(Name::Beat(incarnation)));
+            if let Ok(response) = self.client.ask_once(&self.claim.place, get).await {
+                let now_ms = self.client.now_ms();
+                return Sighting { incarnation, beat: response.map(Response::into_bytes), first_ms: now_ms, last_ms: now_ms };
             }
-        } else {
-            // Read again at once.
-            (watch.news, self.look_at_ms) = (Some(beat), now_ms);
         }
     }
 
     /// The new OWNER keeps what the old one knew of the past.
-    fn write(&mut self, found: Option<Owner>) {
-        let new = self.claim.owner.incarnations.clone();
-        let is_new = |old: &OwnedIncarnation| new.iter().any(|new| new.id == old.id);
-        let mut incarnations: Vec<OwnedIncarnation> =
-            found.into_iter().flat_map(|found| found.incarnations).filter(|old| !is_new(old)).collect();
-        for old in &mut incarnations {
-            old.retired |= self.claim.retire.contains(&old.id);
+    fn next_owner(&self, found: Option<Owner>) -> Owner {
+        let new = &self.claim.owner.incarnations;
+        let past = found.into_iter().flat_map(|found| found.incarnations).filter(|old| new.iter().all(|new| new.id != old.id));
+        let past = past.map(|old| OwnedIncarnation { retired: old.retired || self.claim.retire.contains(&old.id), ..old });
+        Owner { incarnations: past.chain(new.iter().cloned()).collect(), ..self.claim.owner.clone() }
+    }
+
+    /// Aborts the unfinished uploads of predecessors.
+    async fn abort_uploads(&self) {
+        let Claim { place, layout, owner, .. } = &self.claim;
+        let (own_prefix, mut after) = (layout.incarnation_prefix(owner.incarnation), None);
+        loop {
+            let list = Request::ListUploads { prefix: layout.prefix(), after };
+            let Some(Response::Uploads { uploads, next }) = self.client.ask_best_effort(place, list).await else { return };
+            for Upload { key, upload } in uploads.into_iter().rev() {
+                // Another cluster's path may lie below ours, and our own nodes may upload by now.
+                if layout.parse(&key).is_ok() && !key.starts_with(&own_prefix) {
+                    self.client.ask_best_effort(place, Request::AbortUpload { key, upload }).await;
+                }
+            }
+            if next.is_none() {
+                return;
+            }
+            after = next;
         }
-        incarnations.extend(new);
-        self.owner.incarnations = incarnations;
-        self.state = State::Writing;
-    }
-
-    fn take(&mut self, effects: &mut Vec<TakeoverEffect>) {
-        self.state = State::Listing(None);
-        effects.push(TakeoverEffect::Taken(self.owner.clone()));
-    }
-}
-
-/// The bytes of an object, or that there is none. Every other failure stays one.
-fn present(answered: Answered) -> Result<Option<Bytes>, ObjectError> {
-    match answered {
-        Ok(Response::Bytes { bytes, .. }) => Ok(Some(bytes)),
-        Ok(other) => Err(ObjectError::new(ErrorClass::Internal, format!("not an answer to a read: {other:?}"))),
-        Err(error) if error.is_not_found() => Ok(None),
-        Err(error) => Err(error),
     }
 }
 

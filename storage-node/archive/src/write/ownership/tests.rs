@@ -4,7 +4,7 @@ use crate::{
         documents::Beat,
         layout::{FileKind, LifeId, ObjectId},
     },
-    store::{FaultyObjects, MemoryObjects, PerMille, SimulatedObjects},
+    store::{ErrorClass, FaultyObjects, MemoryObjects, PerMille, SimulatedObjects},
     testing::{INCARNATION, Simulated, layout, owner, place},
 };
 
@@ -117,7 +117,7 @@ fn a_claimant_that_was_first_to_end_its_watch_is_watched_in_turn() {
             effects.extend(takeover.step(now_ms, TaskEvent::Answered { id: call.id, answered }));
         }
     }
-    assert_eq!((bucket.inner().peek(&key()), takeover.watched()), (Some(first.encode()), Some(&first)));
+    assert_eq!((bucket.inner().peek(&key()), takeover.watched()), (Some(first.encode()), Some(first)));
 }
 
 /// Runs a claim beside a beat that is given for each moment, until it ends or writes OWNER, which is no effect; and when that is, in milliseconds.
@@ -277,4 +277,24 @@ fn a_published_incarnation_takes_its_path_back_from_an_ancestor_but_not_from_a_s
     successor.incarnations.extend(claim.owner.incarnations.clone());
     let (end, ..) = run(claim, bucket(Some(successor)), 0, 200_000);
     assert!(matches!(end, Some(TakeoverEffect::Refused(Refusal::TakenOver { .. }))), "{end:?}");
+}
+
+#[test]
+fn a_damaged_owner_is_a_problem_until_it_is_repaired_and_a_denied_list_of_uploads_is_none() {
+    let claim = claim(Intent::Continue);
+    let (owner, mut takeover) = (claim.owner.clone(), Takeover::new(claim));
+    let answer = |effects: &[TakeoverEffect], bytes: Bytes| {
+        let [TakeoverEffect::Call(Call { id, request: Request::Get { .. }, .. })] = effects else { panic!("one read: {effects:?}") };
+        TaskEvent::Answered { id: *id, answered: Ok(Response::Bytes { size: bytes.len() as u64, bytes }) }
+    };
+    for now_ms in (0..50_000).step_by(5_000) {
+        let read = takeover.step(now_ms, TaskEvent::Tick);
+        assert_eq!(takeover.step(now_ms, answer(&read, "garbage".into())), []);
+        assert_eq!(takeover.problem().map(|problem| problem.class), Some(ErrorClass::Damaged));
+    }
+    let read = takeover.step(50_000, TaskEvent::Tick);
+    let effects = takeover.step(50_000, answer(&read, owner.encode()));
+    let [TakeoverEffect::Taken(_), TakeoverEffect::Call(list)] = &effects[..] else { panic!("taken: {effects:?}") };
+    takeover.step(50_000, TaskEvent::Answered { id: list.id, answered: Err(ObjectError::new(ErrorClass::AccessDenied, "no lists")) });
+    assert_eq!((takeover.step(90_000, TaskEvent::Tick), takeover.problem()), (Vec::new(), None));
 }

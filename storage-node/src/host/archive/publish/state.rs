@@ -96,7 +96,7 @@ pub(crate) fn problem_class(error: &ObjectError) -> &'static str {
 impl Publication {
     pub(crate) fn claim_state(&self) -> ClaimState {
         match self.takeover.as_ref().and_then(Takeover::watched) {
-            Some(owner) if self.state == ClaimState::Claiming => ClaimState::Watching { cluster: owner.cluster.clone() },
+            Some(owner) if self.state == ClaimState::Claiming => ClaimState::Watching { cluster: owner.cluster },
             _ => self.state.clone(),
         }
     }
@@ -114,7 +114,7 @@ impl Publication {
 
     /// Forgets how far it is, and not what was seen of the owner.
     pub(crate) fn begin_anew(&mut self) {
-        let earlier = self.takeover.as_ref().and_then(Takeover::sighting).cloned().or(self.earlier.take());
+        let earlier = self.takeover.as_ref().and_then(Takeover::sighting).or(self.earlier.take());
         *self = Publication { earlier, ..Publication::default() };
     }
 
@@ -122,7 +122,7 @@ impl Publication {
     pub(crate) fn sighting_told(&self, now_ms: u64) -> Option<HeardSighting> {
         let sighting = self.takeover.as_ref().and_then(Takeover::sighting)?;
         let is_small = sighting.beat.as_ref().is_none_or(|beat| beat.len() <= limits::BEAT_TOLD_BYTES_MAX);
-        is_small.then(|| HeardSighting::told(sighting, now_ms))
+        is_small.then(|| HeardSighting::told(&sighting, now_ms))
     }
 
     /// Whether the last claim is so old that what is read of OWNER was read since.
