@@ -202,7 +202,13 @@ impl Pages<'_> {
             return None;
         }
         let (objects, more) = self.client.list(self.place, self.prefix.clone(), self.after.clone()).await;
-        (self.after, self.more) = (Some(objects.last()?.key.clone()), more);
+        self.more = more;
+        self.after = Some(objects.last()?.key.clone());
         Some(objects)
+    }
+
+    /// Whether the store has said that nothing follows. An empty page ends the list even without that, since it does not say where to go on.
+    pub(crate) fn is_complete(&self) -> bool {
+        !self.more
     }
 }

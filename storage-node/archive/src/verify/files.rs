@@ -110,17 +110,17 @@ impl Files {
 
 /// The keys of files are random, so one page with few wanted ones shows that the rest is mostly of other checkpoints, too.
 async fn remove_listed(client: &Client, place: &Place, prefix: &str, wanted: &mut BTreeMap<String, Wanted>) {
-    let mut after = None;
-    while wanted.len() > READS_PER_LIST {
-        let (page, more) = client.list(place, prefix.to_owned(), after.take()).await;
+    let mut pages = client.pages(place, prefix.to_owned(), None);
+    while wanted.len() > READS_PER_LIST
+        && let Some(page) = pages.next().await
+    {
         let before = wanted.len();
         for listed in page {
             if wanted.get(&listed.key).is_some_and(|wanted| wanted.may_have(listed.size)) {
                 wanted.remove(&listed.key);
             }
-            after = Some(listed.key);
         }
-        if !more || before - wanted.len() < READS_PER_LIST {
+        if before - wanted.len() < READS_PER_LIST {
             return;
         }
     }

@@ -74,10 +74,8 @@ pub(super) struct Listing {
 
 impl Listing {
     pub(super) async fn read(client: &Client, place: &Place, layout: &Layout) -> Listing {
-        let (mut listing, mut after) = (Listing::default(), None);
-        loop {
-            let (objects, more) = client.list(place, layout.prefix(), after).await;
-            after = objects.last().filter(|_| more).map(|last| last.key.clone());
+        let (mut listing, mut pages) = (Listing::default(), client.pages(place, layout.prefix(), None));
+        while let Some(objects) = pages.next().await {
             for object in objects {
                 (listing.objects, listing.bytes) = (listing.objects + 1, listing.bytes + object.size);
                 match layout.parse(&object.key) {
@@ -86,10 +84,8 @@ impl Listing {
                     Err(_) => listing.foreign.insert(object.key),
                 };
             }
-            if after.is_none() {
-                return listing;
-            }
         }
+        listing
     }
 }
 

@@ -173,23 +173,18 @@ fn created_ms(newest: &ClusterDocument, shard: ShardId) -> Option<u64> {
 
 /// The number of log objects of a process. None if one from `next` on is skipped, or is a stand-in.
 async fn listed_end(source: &Source, life: LifeId, mut next: u64) -> Option<u64> {
-    let mut after = next.checked_sub(1).map(|before| source.log_key(life, before));
-    loop {
-        let (page, more) = source.client.list(&source.at.place, source.at.path.log_prefix(source.at.incarnation, life), after.take()).await;
+    let after = next.checked_sub(1).map(|before| source.log_key(life, before));
+    let mut pages = source.client.pages(&source.at.place, source.at.path.log_prefix(source.at.incarnation, life), after);
+    while let Some(page) = pages.next().await {
         for listed in page {
             match source.at.path.parse(&listed.key) {
                 Ok(Name::Log(_, _, seq)) if seq == next && listed.size > EMPTY_BYTES => next += 1,
                 Ok(_) => return None,
                 Err(_) => {}
             }
-            after = Some(listed.key);
         }
-        if !more {
-            return Some(next);
-        }
-        // An empty page does not say where to go on.
-        after.as_ref()?;
     }
+    pages.is_complete().then_some(next)
 }
 
 #[cfg(test)]
