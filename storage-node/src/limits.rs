@@ -553,9 +553,6 @@ pub const ENTRY_BYTES_GUESS: u64 = 512;
 /// A node keeps one unarchived log entry for so many bytes of its memory. The log's index takes about 100 bytes for each: a quarter of the memory.
 pub const MEMORY_BYTES_PER_UNARCHIVED_ENTRY: u64 = 400;
 
-/// How long a cluster document that was not written waits for the next attempt, in milliseconds.
-pub const PUBLISH_RETRY_MILLIS: u64 = 1_000;
-
 /// Ticks between two looks at the age of checkpoints.
 pub const CHECKPOINT_LOOK_TICKS: u64 = 40;
 

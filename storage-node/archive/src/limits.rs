@@ -73,6 +73,9 @@ pub const RETRY_MS_MIN: u64 = 100;
 /// The longest pause, in milliseconds: a mended store is noticed within this time.
 pub const RETRY_MS_MAX: u64 = 5_000;
 
+/// How long a cluster or child document that was not written waits for the next attempt, in milliseconds.
+pub const PUBLISH_RETRY_MS: u64 = 1_000;
+
 /// The size of a part of an upload or of a ranged read, in bytes. S3 wants at least 5 MiB for all parts but the last.
 pub const PART_BYTES: u64 = 8 << 20;
 

@@ -4,3 +4,4 @@ pub mod audit;
 pub mod checkpoint;
 pub mod log;
 pub mod ownership;
+pub mod publish;

@@ -20,7 +20,6 @@ pub use ends::LogEnds;
 
 use super::log::{archive_missing, object_missing};
 use crate::{
-    Answered, Call, CallId,
     format::{
         documents::{Beat, ClusterDocument, ParentReference, Seal},
         layout::{LifeId, Name},
@@ -28,7 +27,7 @@ use crate::{
     },
     read::survey::Source,
     store::{ObjectError, Request},
-    task::{Object, Task},
+    task::{Client, Object},
 };
 use futures_util::future::{join, join_all, join3};
 use std::{
@@ -84,34 +83,9 @@ pub struct Finding {
     pub beat: Option<Beat>,
 }
 
-/// One audit. It only reads.
-#[derive(Debug)]
-pub struct Audit(Task<Verdict>);
-
-impl Audit {
-    /// Begins with the first step.
-    pub fn new(subject: Subject) -> Audit {
-        Audit(Task::new(|client| async move { audit(&Source::new(&client, subject.at.clone()), &subject).await }))
-    }
-
-    /// The last error, while the store fails.
-    pub fn problem(&self) -> Option<&ObjectError> {
-        self.0.problem()
-    }
-
-    /// The verdict, once all is read.
-    pub fn finished(&self) -> Option<&Verdict> {
-        self.0.finished()
-    }
-
-    /// Takes an answer or a tick at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
-    pub fn step(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) -> Vec<Call> {
-        self.0.step(now_ms, answer.into())
-    }
-}
-
 /// The order of the reads matters: the agreed document, then the one before it, then the logs, and last whether another document has appeared.
-async fn audit(source: &Source, subject: &Subject) -> Verdict {
+pub(super) async fn audit(client: &Client, subject: &Subject) -> Verdict {
+    let source = &Source::new(client, subject.at.clone());
     let (number, trusts_volumes) = (subject.agreed.number, planted(Mistake::VolumesTrusted));
     let key = source.key(Name::Cluster(source.at.incarnation, number));
     loop {

@@ -44,7 +44,7 @@ impl ObjectCalls {
 impl Requester {
     /// Whether the log archive depends on it. These machines never wait behind others, and check the store themselves.
     fn keeps_archive(self) -> bool {
-        matches!(self, Requester::Archive | Requester::Claim | Requester::Publish | Requester::Audit(_))
+        matches!(self, Requester::Archive | Requester::Claim | Requester::Publish(_))
     }
 }
 
@@ -53,8 +53,7 @@ impl Requester {
 pub(crate) enum Requester {
     Archive,
     Claim,
-    Publish,
-    Audit(u64),
+    Publish(u64),
     /// The audit's many reads of log objects.
     Ends(u64),
     Checkpoint(ShardId, u64),
@@ -126,8 +125,9 @@ impl Archiver {
         match machine {
             Requester::Archive => self.step_archive(cx, ArchiveEvent::Answered { id, answered }),
             Requester::Claim => self.step_claim(cx, TaskEvent::Answered { id, answered }),
-            Requester::Publish => self.document_answered(cx, id, answered),
-            Requester::Audit(attempt) | Requester::Ends(attempt) => self.step_audit(cx, attempt, Some((id, answered))),
+            Requester::Publish(attempt) | Requester::Ends(attempt) => {
+                self.step_operation(cx, attempt, TaskEvent::Answered { id, answered })
+            }
             Requester::Checkpoint(shard, attempt) => self.step_checkpoint(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
             Requester::Upload(shard, attempt) => self.step_upload(cx, shard, attempt, CheckpointEvent::Answered { id, answered }),
             Requester::Plan(attempt) => self.step_plan(cx, attempt, TaskEvent::Answered { id, answered }),

@@ -6,6 +6,8 @@
 //!                                                                  └──── agree on n + 1 ◄───┘
 //! ```
 //!
+//! This file decides what comes next; [`strata_archive::write::publish`] does it in the bucket.
+//!
 //! An incarnation that was published passes an audit ([`strata_archive::write::audit`]) before its claim, too: the bucket may be an older copy, or the
 //! volumes may be.
 //!
@@ -27,28 +29,29 @@ use super::{
 };
 use crate::{
     agreement::{Agreed, AgreementKind},
-    host::{HeardSighting, mail::message::Proposal, node_state::NodeState},
+    host::{HeardSighting, TierSettings, mail::message::Proposal, node_state::NodeState},
     limits,
 };
 use bytes::Bytes;
-use state::{Doubt, Stage};
+use state::Doubt;
 use std::sync::Arc;
 use strata_archive::{
-    Answered, Call, CallId, TaskEvent,
+    TaskEvent,
     format::{
-        documents::{ChildDocument, ClusterDocument, Document, LifeDocument, MemberDocument, OwnedIncarnation, Owner, ParentReference},
-        layout::{LifeId, Name},
+        documents::{ClusterDocument, Document, LifeDocument, MemberDocument, OwnedIncarnation, Owner, ParentReference},
+        layout::LifeId,
     },
-    limits::CHECK_PERIOD_MS,
+    limits::{CHECK_PERIOD_MS, PUBLISH_RETRY_MS},
     store::{ObjectError, Range, Request},
     write::{
-        audit::{Audit, Subject, Verdict},
+        audit::{Subject, Verdict},
         log::{ArchiveEvent, Fence},
         ownership::{Claim, Intent, Refusal, Takeover, TakeoverEffect},
+        publish::{Operation, Outcome},
     },
 };
 use strata_base::{
-    ShardId,
+    IncarnationId, ShardId,
     planted::{Mistake, planted},
 };
 use strata_node_api::{ClaimState, MemberRole};
@@ -173,47 +176,12 @@ impl Archiver {
         let now_ms = cx.env.now.monotonic_ms;
         let (place, layout) = (&self.settings.place, &self.settings.layout);
         let Some(open) = &mut self.open else { return };
-        let publication = &mut open.publication;
-        let parent = open.first.parent.clone().map(|parent| parent.read_in(place));
-        if parent.is_none_or(|parent| (&parent.place, &parent.path) != (place, layout)) {
-            publication.is_named = true;
-        } else if publication.may_ask(now_ms) {
-            publication.stage = Stage::Seeking(0);
-            self.ask_name(cx, 0, false);
+        let (parent, child) = (open.first.parent.clone().map(|parent| parent.read_in(place)), open.first.incarnation);
+        match parent.filter(|parent| (&parent.place, &parent.path) == (place, layout)) {
+            None => open.publication.is_named = true,
+            Some(parent) if open.publication.may_ask(now_ms) => self.begin_operation(cx, Operation::register(parent, child)),
+            Some(_) => self.tick_operation(cx),
         }
-    }
-
-    fn ask_name<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64, is_put: bool) {
-        let Some((open, parent)) = self.open.as_ref().and_then(|open| Some((open, open.first.parent.as_ref()?))) else { return };
-        let key = parent.path.key(Name::Child(parent.incarnation, number));
-        let document = ChildDocument { incarnation: parent.incarnation, number, child: open.first.incarnation };
-        let request = if is_put { Request::put(key, document.encode()) } else { Request::get(key) };
-        self.ask(cx, request);
-    }
-
-    /// Asks the store for the stage that this is at.
-    fn ask<T>(&mut self, cx: &mut ArchiveContext<'_, T>, request: Request) {
-        let (id, place) = (CallId(self.next_attempt()), self.settings.place.clone());
-        if let Some(open) = &mut self.open {
-            open.publication.asked = Some(id);
-        }
-        self.call(cx, Requester::Publish, Call { id, place, request });
-    }
-
-    /// What lies at a number among the children: nothing, this one, or another, which a damaged one may be, too.
-    fn child_answered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, number: u64, found: Option<Bytes>) {
-        let Some(open) = self.open() else { return };
-        let child = open.first.incarnation;
-        let (number, is_put) = match found.map(|bytes| ChildDocument::decode(&bytes)) {
-            None => (number, true),
-            Some(Ok(document)) if document.child == child => {
-                (open.publication.is_named, open.publication.failure) = (true, None);
-                return;
-            }
-            Some(_) => (number + 1, false),
-        };
-        open.publication.stage = if is_put { Stage::Naming(number) } else { Stage::Seeking(number) };
-        self.ask_name(cx, number, is_put);
     }
 
     /// Agrees on the next document, or uploads the agreed one.
@@ -234,7 +202,7 @@ impl Archiver {
         };
         // The guard of this process has found something in the bucket that only an audit can explain.
         let is_suspect = open.is_registered && !open.may_write() && now_ms - audited.finished_ms >= CHECK_PERIOD_MS;
-        let is_auditing = matches!(open.publication.stage, Stage::Auditing { .. });
+        let is_auditing = open.publication.operation.is_some();
         if audited.finding.is_settled {
             open.publication.lives = Some(audited.document.life_ids().into_iter().collect());
         }
@@ -262,46 +230,63 @@ impl Archiver {
             || self.seems_current(&cx.view(), now_ms - audited.ends_ms, now_ms - *leaderless_ms)
     }
 
-    /// Begins an audit of the agreed document, or goes on with the one under way.
+    /// Begins an audit of the agreed document, or goes on with the operation under way.
     fn run_audit<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
-        let (now_ms, is_published, attempt) = (cx.env.now.monotonic_ms, self.is_published(cx.node), self.next_attempt());
+        let (now_ms, is_published) = (cx.env.now.monotonic_ms, self.is_published(cx.node));
         let Some(open) = &mut self.open else { return };
         let publication = &mut open.publication;
-        if publication.may_ask(now_ms) {
-            let document = match agreed_document(cx).map(|agreed| ClusterDocument::decode(&agreed.document)).transpose() {
-                Ok(agreed) => agreed.map_or_else(|| open.first.clone(), Arc::new),
-                Err(error) => return publication.fail(now_ms, ObjectError::damaged("the cluster document in the first shard", error)),
-            };
-            let (place, path) = (self.settings.place.clone(), self.settings.layout.clone());
-            let at = ParentReference { place, path, incarnation: open.first.incarnation };
-            let (last_object, ends) = (open.archive.last_object(), publication.audited.as_ref().map(|last| last.finding.ends.clone()));
-            let abandoned = publication.abandoned(now_ms);
-            let audit = Box::new(Audit::new(Subject { at, agreed: document.clone(), is_published, last_object, ends, abandoned }));
-            publication.stage = Stage::Auditing { attempt, document, audit };
+        if !publication.may_ask(now_ms) {
+            return self.tick_operation(cx);
         }
-        if let Stage::Auditing { attempt, .. } = publication.stage {
-            self.step_audit(cx, attempt, None);
+        let agreed = match agreed_document(cx).map(|agreed| ClusterDocument::decode(&agreed.document)).transpose() {
+            Ok(agreed) => agreed.map_or_else(|| open.first.clone(), Arc::new),
+            Err(error) => return publication.fail(now_ms, ObjectError::damaged("the cluster document in the first shard", error)),
+        };
+        let (last_object, ends) = (open.archive.last_object(), publication.audited.as_ref().map(|last| last.finding.ends.clone()));
+        let (at, abandoned) = (location(&self.settings, open.first.incarnation), publication.abandoned(now_ms));
+        self.begin_operation(cx, Operation::audit(Subject { at, agreed, is_published, last_object, ends, abandoned }));
+    }
+
+    /// Replaces the operation under way, whose answers are then ignored.
+    fn begin_operation<T>(&mut self, cx: &mut ArchiveContext<'_, T>, operation: Operation) {
+        let attempt = self.next_attempt();
+        let Some(open) = &mut self.open else { return };
+        open.publication.operation = Some((attempt, operation));
+        self.step_operation(cx, attempt, TaskEvent::Tick);
+    }
+
+    fn tick_operation<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        if let Some(&(attempt, _)) = self.open.as_ref().and_then(|open| open.publication.operation.as_ref()) {
+            self.step_operation(cx, attempt, TaskEvent::Tick);
         }
     }
 
-    pub(super) fn step_audit<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, answer: Option<(CallId, Answered)>) {
-        let (now_ms, is_answer) = (cx.env.now.monotonic_ms, answer.is_some());
+    pub(super) fn step_operation<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: TaskEvent) {
+        let (now_ms, is_answer) = (cx.env.now.monotonic_ms, matches!(event, TaskEvent::Answered { .. }));
         let Some(publication) = self.open().map(|open| &mut open.publication) else { return };
-        let (document, audit) = match &mut publication.stage {
-            Stage::Auditing { attempt: current, document, audit } if *current == attempt => (document.clone(), audit),
-            _ => return,
-        };
-        let calls = audit.step(now_ms, answer);
-        if let Some(verdict) = audit.finished().cloned() {
-            (publication.stage, publication.retry_ms) = (Stage::Idle, 0);
-            return self.on_verdict(cx, document, verdict);
+        let Some((_, operation)) = publication.operation.as_mut().filter(|(current, _)| *current == attempt) else { return };
+        // A follower must not write. If this node leads again before the next tick, it starts the operation again.
+        if cx.shards.first_shard_led().is_none() {
+            publication.operation = None;
+            return;
         }
-        if let Some(error) = audit.problem().filter(|_| is_answer).cloned() {
+        let calls = operation.step(now_ms, event);
+        if let Some(outcome) = operation.finished().cloned() {
+            (publication.operation, publication.retry_ms) = (None, 0);
+            match outcome {
+                Outcome::Registered => (publication.is_named, publication.failure) = (true, None),
+                Outcome::Audited(document, verdict) => self.on_verdict(cx, document, *verdict),
+                Outcome::Sent => self.run_audit(cx),
+                Outcome::Withdrawn => {}
+            }
+            return;
+        }
+        if let Some(error) = operation.problem().filter(|_| is_answer).cloned() {
             publication.fail(now_ms, error);
         }
         for call in calls {
             let is_footer = matches!(call.request, Request::Get { range: Range::Last(_), .. });
-            self.call(cx, if is_footer { Requester::Ends(attempt) } else { Requester::Audit(attempt) }, call);
+            self.call(cx, if is_footer { Requester::Ends(attempt) } else { Requester::Publish(attempt) }, call);
         }
     }
 
@@ -342,44 +327,23 @@ impl Archiver {
         let agreed = agreed_document(cx).filter(|_| self.may_replace(cx));
         let Some(open) = &mut self.open else { return };
         let Some(Agreed { number, document }) = agreed else {
-            open.publication.retry_ms = cx.env.now.monotonic_ms + limits::PUBLISH_RETRY_MILLIS;
+            open.publication.retry_ms = cx.env.now.monotonic_ms + PUBLISH_RETRY_MS;
             return;
         };
-        (open.publication.stage, open.publication.sent) = (Stage::Putting, Some(number));
-        let key = self.settings.layout.key(Name::Cluster(open.first.incarnation, number));
-        self.ask(cx, Request::put(key, document));
+        open.publication.sent = Some(number);
+        let at = location(&self.settings, open.first.incarnation);
+        self.begin_operation(cx, Operation::upload(at, number, document));
     }
 
     /// The volumes are behind. If this leader has just replaced the processes of another copy, it deletes that document, which has admitted nobody,
-    /// and the other copy goes on. It tries once: a late repetition could delete a document of that copy. If that fails, the
-    /// other copy overwrites the document once it counts as abandoned.
+    /// and the other copy goes on.
     pub(super) fn withdraw_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let (Some(open), Some(Agreed { number, .. })) = (&mut self.open, agreed_document(cx)) else { return };
         let has_replaced = open.publication.uploaded(number).is_some_and(|audited| audited.finding.replaces_all);
         if has_replaced && open.publication.sent == Some(number) && !open.is_registered {
-            open.publication.stage = Stage::Withdrawing;
-            let key = self.settings.layout.key(Name::Cluster(open.first.incarnation, number));
-            self.ask(cx, Request::Delete { key });
-        }
-    }
-
-    pub(super) fn document_answered<T>(&mut self, cx: &mut ArchiveContext<'_, T>, id: CallId, answered: Answered) {
-        let Some(publication) = self.open().map(|open| &mut open.publication) else { return };
-        // An answer to what an earlier claim asked says nothing of this one.
-        if publication.asked.take_if(|asked| *asked == id).is_none() {
-            return;
-        }
-        match (std::mem::take(&mut publication.stage), answered) {
-            _ if cx.shards.first_shard_led().is_none() => {}
-            (Stage::Seeking(number), Err(error)) if error.is_not_found() => self.child_answered(cx, number, None),
-            (_, Err(error)) => publication.fail(cx.env.now.monotonic_ms, error),
-            (Stage::Seeking(number), Ok(response)) => self.child_answered(cx, number, Some(response.into_bytes())),
-            (Stage::Naming(number), Ok(_)) => {
-                publication.stage = Stage::Seeking(number);
-                self.ask_name(cx, number, false);
-            }
-            (Stage::Putting, Ok(_)) => self.run_audit(cx),
-            (Stage::Idle | Stage::Auditing { .. } | Stage::Withdrawing, Ok(_)) => {}
+            open.publication.has_withdrawn = true;
+            let at = location(&self.settings, open.first.incarnation);
+            self.begin_operation(cx, Operation::withdraw(at, number));
         }
     }
 
@@ -466,6 +430,11 @@ impl Archiver {
             next.lives == last.lives && next.shards == last.shards && next.tables == last.tables && next.retention == last.retention;
         (!is_settled || !is_same || next.settings != last.settings).then_some(next)
     }
+}
+
+/// Where this node archives an incarnation.
+fn location(settings: &TierSettings, incarnation: IncarnationId) -> ParentReference {
+    ParentReference { place: settings.place.clone(), path: settings.layout.clone(), incarnation }
 }
 
 /// The cluster document that was agreed last, if this node leads the first shard.

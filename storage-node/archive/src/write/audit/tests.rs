@@ -1,11 +1,12 @@
 use super::*;
 use crate::{
-    Entry,
+    Answered, Call, CallId, Entry,
     format::documents::{Document, LifeDocument},
     limits::{ENDS_OBJECTS_READ, SEALS_MAX},
     read::history::{Found, History, Query},
     restore::{Options, Target},
     store::{FaultyObjects, PerMille, SimulatedObjects},
+    task::Task,
     testing::{INCARNATION, Simulated, World, at, cut, entries, entry, layout, owner, place},
     write::log::{Archive, ArchiveEffect, ArchiveEvent, ArchiveSettings, Position, WhenFull},
 };
@@ -45,15 +46,19 @@ fn subject(agreed: &ClusterDocument) -> Subject {
     Subject { at: at(1), agreed: Arc::new(agreed.clone()), is_published: true, last_object: None, ends: None, abandoned: None }
 }
 
+fn audit_task(subject: Subject) -> Task<Verdict> {
+    Task::new(|client| async move { audit(&client, &subject).await })
+}
+
 /// The verdict, and the number of requests.
 fn run(world: &World, subject: Subject, faults: PerMille, seed: u64) -> (Verdict, u64) {
-    let (mut store, mut audit) = (Simulated::new(FaultyObjects::new(world.bucket.fork(), faults, seed), seed), Audit::new(subject));
+    let (mut store, mut audit) = (Simulated::new(FaultyObjects::new(world.bucket.fork(), faults, seed), seed), audit_task(subject));
     for now_ms in (0..10_000_000).step_by(20) {
         for answer in store.due(now_ms).into_iter().chain([None]) {
-            audit.step(now_ms, answer).into_iter().for_each(|call| store.submit(now_ms, call, |id, answered| Some((id, answered))));
+            audit.step(now_ms, answer.into()).into_iter().for_each(|call| store.submit(now_ms, call, |id, answered| Some((id, answered))));
         }
         if let Some(verdict) = audit.finished() {
-            return (verdict.clone(), audit.0.answers());
+            return (verdict.clone(), audit.answers());
         }
     }
     panic!("it ends: {:?}", audit.problem())

@@ -3,14 +3,14 @@
 use crate::{host::HeardSighting, limits};
 use std::sync::Arc;
 use strata_archive::{
-    CallId,
     format::{documents::ClusterDocument, layout::LifeId},
-    limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED},
+    limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED, PUBLISH_RETRY_MS},
     store::ObjectError,
     write::{
-        audit::{Audit, Finding},
+        audit::Finding,
         log::Fence,
         ownership::{Sighting, Takeover},
+        publish::Operation,
     },
 };
 use strata_node_api::{ClaimState, ObjectProblem};
@@ -38,13 +38,14 @@ pub(crate) struct Publication {
     pub(crate) fence: Option<Fence>,
     /// The processes that may upload.
     pub(crate) lives: Option<Vec<LifeId>>,
-    pub(super) stage: Stage,
-    /// The request whose answer is waited for.
-    pub(super) asked: Option<CallId>,
+    /// The operation under way, and the attempt that its answers name.
+    pub(super) operation: Option<(u64, Operation)>,
+    /// Whether a withdrawal has begun. No operation follows it.
+    pub(super) has_withdrawn: bool,
     /// The number of the last document that this leader has sent.
     pub(super) sent: Option<u64>,
     pub(super) failure: Option<Failure>,
-    /// Nothing is asked before this time.
+    /// No audit or registration begins before this time.
     pub(super) retry_ms: u64,
     /// When an agreement was last proposed.
     pub(super) proposed_ms: Option<u64>,
@@ -63,23 +64,6 @@ pub(super) struct Doubt {
     pub(super) number: u64,
     /// A confirmation with this version was asked for after the audit.
     pub(super) ends_version: u64,
-}
-
-#[derive(Debug, Default)]
-pub(super) enum Stage {
-    #[default]
-    Idle,
-    /// Looks for its name among the children of its parent, at this number.
-    Seeking(u64),
-    /// Writes it there.
-    Naming(u64),
-    Auditing {
-        attempt: u64,
-        document: Arc<ClusterDocument>,
-        audit: Box<Audit>,
-    },
-    Putting,
-    Withdrawing,
 }
 
 pub(super) struct Failure {
@@ -132,12 +116,12 @@ impl Publication {
 
     /// Whether nothing is under way, and it is not too early to try again.
     pub(super) fn may_ask(&self, now_ms: u64) -> bool {
-        matches!(self.stage, Stage::Idle) && self.retry_ms <= now_ms
+        self.operation.is_none() && self.retry_ms <= now_ms
     }
 
     pub(super) fn fail(&mut self, now_ms: u64, error: ObjectError) {
         let (since_ms, attempts) = self.failure.as_ref().map_or((now_ms, 0), |failure| (failure.since_ms, failure.attempts));
-        (self.failure, self.retry_ms) = (Some(Failure { error, since_ms, attempts: attempts + 1 }), now_ms + limits::PUBLISH_RETRY_MILLIS);
+        (self.failure, self.retry_ms) = (Some(Failure { error, since_ms, attempts: attempts + 1 }), now_ms + PUBLISH_RETRY_MS);
     }
 
     /// The audit that has found the document of this number in the bucket.
@@ -192,6 +176,6 @@ impl Publication {
     }
 
     pub(crate) fn is_withdrawing(&self) -> bool {
-        matches!(self.stage, Stage::Withdrawing)
+        self.has_withdrawn && self.operation.is_some()
     }
 }

@@ -9,10 +9,10 @@ use crate::{
     },
 };
 use strata_archive::{
-    Cut, Entry, Place,
+    Call, Cut, Entry, Place,
     format::{
         documents::Beat,
-        layout::Layout,
+        layout::{Layout, Name},
         log_object::{self, LogPlace, Run},
     },
     limits::{COPY_PATIENCE_MS, COPY_REPAIR_MS, WATCH_PERIOD_MS},
@@ -154,7 +154,7 @@ fn a_document_that_arrives_between_two_terms_as_leader_is_no_sign_of_old_volumes
     let (archiver, mut cx) = node.host.archiver_mut();
     archiver.on_verdict(&mut cx, Arc::new(first()), Verdict::Superseded);
     let publication = &archiver.open().expect("it was opened").publication;
-    assert!(!publication.is_in_doubt() && publication.may_ask(0), "at {:?}", publication.stage);
+    assert!(!publication.is_in_doubt() && publication.may_ask(0), "at {:?}", publication.operation);
 }
 
 #[test]

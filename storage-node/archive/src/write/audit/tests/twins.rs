@@ -23,7 +23,7 @@ struct Twin {
     archived: u64,
     life: u64,
     archive: Archive,
-    audit: Option<Audit>,
+    audit: Option<Task<Verdict>>,
     /// Whether it neither audits nor publishes, and has not halted.
     is_idle: bool,
     /// The next audit takes this document for abandoned: safety must not depend on how long a leader waits.
@@ -70,12 +70,12 @@ impl Twin {
     }
 
     fn begin_audit(&mut self) {
-        (self.audit, self.is_idle) = (Some(Audit::new(Subject { abandoned: self.rival.clone(), ..subject(&self.agreed) })), false);
+        (self.audit, self.is_idle) = (Some(audit_task(Subject { abandoned: self.rival.clone(), ..subject(&self.agreed) })), false);
     }
 
     fn step_audit(&mut self, now_ms: u64, answer: Option<(CallId, Answered)>) {
         let Some(audit) = &mut self.audit else { return };
-        self.outbox.extend(audit.step(now_ms, answer).into_iter().map(|call| (Asker::Audit(call.id), call.request)));
+        self.outbox.extend(audit.step(now_ms, answer.into()).into_iter().map(|call| (Asker::Audit(call.id), call.request)));
         let Some(verdict) = audit.finished().cloned() else { return };
         self.audit = None;
         if let Verdict::Contested(rival) = &verdict {
