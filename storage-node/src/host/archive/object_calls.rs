@@ -44,7 +44,7 @@ impl ObjectCalls {
 impl Requester {
     /// Whether the log archive depends on it. These machines never wait behind others, and check the store themselves.
     fn keeps_archive(self) -> bool {
-        matches!(self, Requester::Archive | Requester::Claim | Requester::Publish(_))
+        matches!(self, Requester::Archive | Requester::Claim(_) | Requester::Publish(_))
     }
 }
 
@@ -52,7 +52,7 @@ impl Requester {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Requester {
     Archive,
-    Claim,
+    Claim(u64),
     Publish(u64),
     /// The audit's many reads of log objects.
     Ends(u64),
@@ -124,7 +124,7 @@ impl Archiver {
     fn answer_requester<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Requester, id: CallId, answered: Answered) {
         match machine {
             Requester::Archive => self.step_archive(cx, ArchiveEvent::Answered { id, answered }),
-            Requester::Claim => self.step_claim(cx, TaskEvent::Answered { id, answered }),
+            Requester::Claim(attempt) => self.step_claim(cx, attempt, TaskEvent::Answered { id, answered }),
             Requester::Publish(attempt) | Requester::Ends(attempt) => {
                 self.step_operation(cx, attempt, TaskEvent::Answered { id, answered })
             }

@@ -72,13 +72,14 @@ impl Archiver {
         if lacks_leader {
             open.publication.leaderless_ms = now_ms;
         }
+        let attempt = open.publication.claim_attempt;
         match open.publication.state {
             ClaimState::Elsewhere => {
                 open.publication.state = ClaimState::Claiming;
                 self.begin_claim(cx);
             }
             ClaimState::Claiming if open.publication.takeover.is_none() => self.begin_claim(cx),
-            ClaimState::Claiming | ClaimState::Watching { .. } => self.step_claim(cx, TaskEvent::Tick),
+            ClaimState::Claiming | ClaimState::Watching { .. } => self.step_claim(cx, attempt, TaskEvent::Tick),
             ClaimState::Refused { .. } => {}
             ClaimState::Taken if open.has_lost_path() && open.publication.may_claim_again(now_ms) => {
                 // A late request of a predecessor may have put its name back. Whoever really lives there is seen by its beat.
@@ -87,7 +88,7 @@ impl Archiver {
             }
             ClaimState::Taken => {
                 if open.publication.takeover.is_some() {
-                    self.step_claim(cx, TaskEvent::Tick);
+                    self.step_claim(cx, attempt, TaskEvent::Tick);
                 }
                 self.step_documents(cx, first);
             }
@@ -109,7 +110,7 @@ impl Archiver {
         if is_published && self.open().is_some_and(|open| open.publication.audited.is_none()) {
             return self.run_audit(cx);
         }
-        let (place, layout) = (self.settings.place.clone(), self.settings.layout.clone());
+        let (place, layout, attempt) = (self.settings.place.clone(), self.settings.layout.clone(), self.next_attempt());
         let Some(open) = &mut self.open else { return };
         let owned = OwnedIncarnation { id: open.first.incarnation, parent: open.first.parent.clone(), retired: false };
         let owner = Owner {
@@ -127,17 +128,19 @@ impl Archiver {
         let (retire, gone) = (open.claim.retire.clone(), open.claim.gone.clone());
         let earlier = open.publication.earlier.take();
         open.publication.takeover = Some(Takeover::new(Claim { place, layout, intent, owner, retire, gone }).after(earlier));
+        open.publication.claim_attempt = attempt;
         open.publication.state = ClaimState::Claiming;
-        self.step_claim(cx, TaskEvent::Tick);
+        self.step_claim(cx, attempt, TaskEvent::Tick);
     }
 
-    pub(super) fn step_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: TaskEvent) {
+    pub(super) fn step_claim<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, event: TaskEvent) {
         let now_ms = cx.env.now.monotonic_ms;
         let is_published = self.is_published(cx.node);
-        let Some(takeover) = self.open().and_then(|open| open.publication.takeover.as_mut()) else { return };
+        let current = self.open().filter(|open| open.publication.claim_attempt == attempt);
+        let Some(takeover) = current.and_then(|open| open.publication.takeover.as_mut()) else { return };
         for effect in takeover.step(now_ms, event) {
             match effect {
-                TakeoverEffect::Call(call) => self.call(cx, Requester::Claim, call),
+                TakeoverEffect::Call(call) => self.call(cx, Requester::Claim(attempt), call),
                 TakeoverEffect::Taken(_) => {
                     if let Some(open) = self.open() {
                         open.publication.state = ClaimState::Taken;

@@ -19,6 +19,8 @@ use strata_node_api::{ClaimState, ObjectProblem};
 #[derive(Default)]
 pub(crate) struct Publication {
     pub(super) takeover: Option<Takeover>,
+    /// Tells its answers from those of an earlier takeover, whose calls had the same ids.
+    pub(super) claim_attempt: u64,
     /// What this node or another one saw of the beat of the path's owner, before a claim of this node began.
     pub(super) earlier: Option<Sighting>,
     pub(super) state: ClaimState,

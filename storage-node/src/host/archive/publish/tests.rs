@@ -49,6 +49,8 @@ struct Node {
     bucket: MemoryObjects,
     now_ms: u64,
     denies_lists: bool,
+    /// If present, requests for OWNER go here unanswered.
+    held: Option<Vec<Call>>,
     logged: Vec<HostEvent>,
 }
 
@@ -71,7 +73,7 @@ impl Node {
         add_bucket(&mut host, settings);
         host.open_archive(claim("first"));
         host.state_mut().is_time_known = true;
-        Node { host, bucket: MemoryObjects::default(), now_ms: 0, denies_lists: false, logged: Vec::new() }
+        Node { host, bucket: MemoryObjects::default(), now_ms: 0, denies_lists: false, held: None, logged: Vec::new() }
     }
 
     /// A node that `cluster/2` has registered.
@@ -95,6 +97,9 @@ impl Node {
                             events.push(Event::LogWritten(id));
                         }
                         Effect::Log(event) => self.logged.push(event),
+                        Effect::Call(call) if self.held.is_some() && call.request.key() == layout().key(Name::Owner) => {
+                            self.held.get_or_insert_default().push(call)
+                        }
                         Effect::Call(Call { id, request: Request::List { .. }, .. }) if self.denies_lists => {
                             events.push(Event::Answered { id, answered: Err(ObjectError::new(ErrorClass::AccessDenied, "no lists")) })
                         }
@@ -307,4 +312,19 @@ fn a_damaged_document_is_uploaded_again_once_it_is_deleted() {
     assert!(node.problem().contains("delete it"), "{}", node.problem());
     node.change(Name::Cluster(INCARNATION, 2), None);
     node.assert_archives();
+}
+
+#[test]
+fn a_late_answer_to_an_earlier_claim_does_not_make_the_path_look_free() {
+    let mut node = Node { held: Some(Vec::new()), ..Node::new(1) };
+    node.run(10);
+    let late = node.held.replace(Vec::new()).expect("it holds requests");
+    assert!(!late.is_empty());
+    node.host.archiver_mut().0.open().expect("it was opened").publication.begin_anew();
+    node.run(1);
+    let answers = late.into_iter().map(|call| Event::Answered { id: call.id, answered: Err(ObjectError::not_found("OWNER")) });
+    let now = Moment { monotonic_ms: node.now_ms, wall_ms: START_MS + node.now_ms };
+    for effect in node.host.turn(now, answers.collect::<Vec<_>>()) {
+        assert!(!matches!(effect, Effect::Call(call) if call.request.is_write()));
+    }
 }
