@@ -43,6 +43,7 @@ pub const FORMATS: &[Format] = &[
     format("agreed documents of a tablet", Disk, &["storage-node/testdata/format/v1/binary.txt"], "agreed_documents"),
     format("the applied state of a tablet", Disk, &["storage-node/testdata/format/v1/binary.txt"], "applied_states"),
     format("the descriptor of a tablet", Disk, &["storage-node/testdata/format/v1/json.txt"], "descriptors"),
+    format("the backlog of a tablet", Disk, &["storage-node/archive/testdata/format/v1/backlogs.txt"], "backlogs"),
     format("the term history of a tablet", Disk, &["storage-node/testdata/format/v1/term_histories.txt"], "term_histories"),
     Format {
         name: "the largest row of a tablet",

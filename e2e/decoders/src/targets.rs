@@ -46,6 +46,7 @@ pub static TARGETS: &[Target] = &[
     disk::DESCRIPTORS,
     disk::REPLICA_RECORDS,
     disk::TERM_HISTORIES,
+    disk::BACKLOGS,
     disk::SYNC_HISTORIES,
     disk::IDENTITIES,
     disk::FOUNDINGS,

@@ -16,6 +16,7 @@
 //!   [`Planner`] is the machine that surveys the target's window, reads them, and plans.
 
 mod backup;
+pub mod cost;
 pub mod fetch;
 mod history;
 mod outline;

@@ -29,6 +29,12 @@ pub struct Shares {
 }
 
 impl Shares {
+    /// The number of threads that replay a log. Each needs entries of the restore's share to work on, and about as much to decode them.
+    pub fn replay_threads(&self, cores: usize) -> usize {
+        const BYTES_PER_THREAD: u64 = 6 << 20;
+        cores.min((self.restore_bytes.min(crate::limits::FETCH_BYTES_MAX) / BYTES_PER_THREAD) as usize).max(1)
+    }
+
     /// Divides the capacity of the node's account.
     pub fn of(capacity_bytes: usize) -> Shares {
         let bytes = capacity_bytes as u64;

@@ -7,7 +7,7 @@ use crate::{
     meter::{CONFIGURATION_FACTOR, FACTOR, bounded_by},
 };
 use bytes::Bytes;
-use strata_archive::format::documents::Document;
+use strata_archive::{format::documents::Document, restore::cost::Backlog};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::{
     identity::{Identity, Membership},
@@ -54,6 +54,14 @@ pub(super) const TERM_HISTORIES: Target = Target {
     sources: &["storage-node/src/host/shard/raft/terms.rs"],
     play: |bytes| steady(bytes, |bytes| Some(TermHistory::decode(ShardId(7), &bytes)), |history| history.encode(ShardId(7))),
     samples: || vec![("one_election", [7_u64, 40, 6, 41, 9].map(u64::to_be_bytes).concat())],
+};
+
+pub(super) const BACKLOGS: Target = Target {
+    name: "backlogs",
+    from: "a tablet's files",
+    sources: &["storage-node/archive/src/restore/cost.rs"],
+    play: |bytes| exact(bytes, |bytes| Backlog::decode(ShardId(7), &bytes), |backlog| backlog.encode(ShardId(7))),
+    samples: || vec![("small_rows", [7_u64, 40, 90, 5_000, 350_000].map(u64::to_be_bytes).concat())],
 };
 
 pub(super) const SYNC_HISTORIES: Target = Target {

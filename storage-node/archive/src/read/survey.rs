@@ -30,7 +30,7 @@ pub(crate) use documents::read_lineage;
 pub use held::Held;
 pub(crate) use life::{Folding, ShardFolding};
 pub use life::{LifeSurvey, Lost, Span};
-pub(crate) use source::Source;
+pub(crate) use source::{Source, position_in};
 pub use whole::Surveyor;
 
 use crate::{

@@ -111,7 +111,7 @@ impl Source {
 }
 
 /// The field `at` in the beginning of a checkpoint document.
-fn position_in(head: &[u8]) -> Option<Cut> {
+pub(crate) fn position_in(head: &[u8]) -> Option<Cut> {
     const FIELD: &[u8] = b"\"at\":";
     let value = head.windows(FIELD.len()).position(|window| window == FIELD)? + FIELD.len();
     Cut::deserialize(&mut serde_json::Deserializer::from_slice(&head[value..])).ok()
