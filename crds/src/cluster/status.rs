@@ -242,6 +242,9 @@ pub struct RecoveryStatus {
     pub latest: Option<Time>,
     /// Size of the log that has not been uploaded to the bucket yet, in bytes.
     pub bytes_at_risk: i64,
+    /// About how long a restore of the latest state would take on nodes like these, in seconds, once their pods run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimated_restore_seconds: Option<i64>,
     /// Ranges of the log that are missing from the bucket. Each entry describes one gap.
     pub gaps: Vec<String>,
 }

@@ -13,7 +13,7 @@ cluster:
       tables:
         - {table: default, role: Standby, lagSeconds: 4, position: "2026-03-01T11:59:56Z", reason: Following, message: the standby follows its source}
         - {table: carts, role: Primary}
-    recovery: {earliest: "2026-02-22T12:00:00Z", latest: &now "2026-03-01T12:00:00Z", bytesAtRisk: 20480}
+    recovery: {earliest: "2026-02-22T12:00:00Z", latest: &now "2026-03-01T12:00:00Z", bytesAtRisk: 20480, estimatedRestoreSeconds: 75}
     update: {done: 1, total: 3, current: orders-a-0, blockedBy: [pod orders-c-0 is not running]}
     members:
       - {pod: orders-a-0, zone: a, state: Up, leaders: 2, replicas: 3, version: 0.1.0, diskUsedPercent: 41}

@@ -243,6 +243,9 @@ fn recovery(
     }
     let at_risk = i64::try_from(leaders.iter().map(|leader| leader.bytes_at_risk).sum::<u64>()).unwrap_or(i64::MAX);
     now.bytes_at_risk = if is_complete { at_risk } else { at_risk.max(now.bytes_at_risk) };
+    // Nodes restore side by side, so the slowest one decides.
+    let restore_ms = life::ours(seen, life).filter_map(|(_, report)| report.archive.as_ref()?.restore_millis).max();
+    now.estimated_restore_seconds = restore_ms.map(|millis| millis.div_ceil(1_000) as i64).or(now.estimated_restore_seconds);
     let gap =
         |leader: &&ShardArchive| leader.gaps.iter().map(|(from, to)| format!("entries {from} to {to} of a shard")).collect::<Vec<_>>();
     now.gaps = parts.plan.gaps.iter().cloned().chain(leaders.iter().flat_map(gap)).collect();

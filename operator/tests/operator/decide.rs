@@ -503,6 +503,7 @@ fn archiving(words: &[&str]) -> ArchiveReport {
         claim,
         refuses_writes: false,
         objects: 0,
+        restore_millis: None,
         backups: Vec::new(),
         floor_millis: 0,
         removed: 0,

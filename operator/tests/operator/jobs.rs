@@ -200,6 +200,7 @@ fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
         claim: ClaimState::Taken,
         refuses_writes: false,
         objects: 0,
+        restore_millis: None,
         backups: Vec::new(),
         floor_millis: 0,
         removed: 0,

@@ -99,6 +99,9 @@ pub struct ArchiveReport {
     pub refuses_writes: bool,
     /// Log objects that this process wrote and read back.
     pub objects: u64,
+    /// About how long this node would take to restore its replicas from the bucket, in milliseconds. Older nodes never say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_millis: Option<u64>,
     /// The earliest moment that can be restored, in milliseconds since the Unix epoch; 0 where nothing was removed yet.
     #[serde(default)]
     pub floor_millis: u64,

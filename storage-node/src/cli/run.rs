@@ -51,7 +51,7 @@ use std::{
     pin::pin,
     sync::{Arc, Mutex},
 };
-use strata_archive::{Place, format::layout::Layout, limits::PART_BYTES, write::log::WhenFull};
+use strata_archive::{Place, format::layout::Layout, limits::PART_BYTES, shares::Shares, write::log::WhenFull};
 use strata_base::StoreId;
 use strata_engine::tablet::RocksTabletStore;
 use strata_kv::{session::Port, settings::Settings, statistics::Statistics};
@@ -419,7 +419,7 @@ fn start_host(
         write_records_at_once: limits::WRITE_RECORDS_AT_ONCE,
         script_clock: Some(crate::shell::runtime::clock::thread_cpu_time),
         zone: config.zone.clone(),
-        tier: config.archive.as_ref().map(|archive| tier_settings(config, archive, is_scratch)),
+        tier: config.archive.as_ref().map(|archive| tier_settings(config, sizes, archive, is_scratch)),
     };
     clear_checkpoints(&config.data_dir);
     let open = |archive| ObjectStores::open(archive, config.source.as_ref(), Handle::current(), is_scratch);
@@ -442,7 +442,8 @@ fn staleness_millis(config: &Config) -> u64 {
     if config.raft.leases { config.raft.staleness_millis } else { 0 }
 }
 
-fn tier_settings(config: &Config, archive: &Archive, read_only: bool) -> TierSettings {
+fn tier_settings(config: &Config, sizes: &Sizes, archive: &Archive, read_only: bool) -> TierSettings {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
     TierSettings {
         place: Place { store: archive.endpoint.clone(), bucket: archive.bucket.clone() },
         layout: Layout::new(archive.path.clone()).expect("the configuration was checked"),
@@ -454,6 +455,7 @@ fn tier_settings(config: &Config, archive: &Archive, read_only: bool) -> TierSet
         },
         checkpoint_interval_ms: Some(config.checkpoint.interval_seconds * 1_000).filter(|interval| *interval > 0),
         checkpoint_log_objects: limits::CHECKPOINT_LOG_OBJECTS,
+        replay_threads: Shares::of(sizes.plan.account_bytes as usize).replay_threads(cores),
         part_bytes: PART_BYTES,
         cold_after_ms: config.tiering.as_ref().map(|tiering| tiering.cold_after_seconds * 1_000),
         read_only,

@@ -227,6 +227,7 @@ fn report() -> Report {
         claim: ClaimState::Watching { cluster: "6f1c9a54".to_owned() },
         refuses_writes: false,
         objects: 3,
+        restore_millis: None,
         backups: Vec::new(),
         floor_millis: 1_700_000_000_000,
         removed: 5,

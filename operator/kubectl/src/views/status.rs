@@ -88,7 +88,8 @@ fn scrub(member: &MemberStatus) -> Option<String> {
 
 fn recovery(recovery: &RecoveryStatus) -> String {
     let [earliest, latest] = [&recovery.earliest, &recovery.latest].map(|time| cell(time.as_ref().map(|time| time.0)));
-    format!("{earliest} to {latest}, {} not archived", size(recovery.bytes_at_risk))
+    let estimate = recovery.estimated_restore_seconds.map(|seconds| format!(", about {seconds} s to restore")).unwrap_or_default();
+    format!("{earliest} to {latest}, {} not archived{estimate}", size(recovery.bytes_at_risk))
 }
 
 fn member(member: &MemberStatus) -> [String; 7] {

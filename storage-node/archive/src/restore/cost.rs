@@ -44,6 +44,11 @@ impl Backlog {
         (self.last, self.rows, self.bytes) = (index, self.rows.saturating_add(rows), self.bytes.saturating_add(bytes));
     }
 
+    /// The size of its entries.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Subtracts what a checkpoint holds. It reads only the beginning of the document, which may have megabytes.
     pub fn note_checkpoint(&mut self, document: &[u8]) {
         if let Some(at) = position_in(document) {

@@ -94,6 +94,7 @@ impl Process<'_> {
             claim: ClaimState::Taken,
             refuses_writes: false,
             objects: 0,
+            restore_millis: None,
             floor_millis: 0,
             removed: 0,
             backups: Vec::new(),

@@ -1,4 +1,4 @@
-//! Checkpoints of the shards that this node leads: asked for by order, by the archive's gaps, by time, or by the growth of the log.
+//! Checkpoints of the shards that this node leads: asked for by order, by the archive's gaps, by time, or by the cost of replaying the log.
 //!
 //! ```text
 //! wanted ─► ask the keeper ─► its offer ─► agree in the shard ─► archive that entry ─► write the document ─► it counts
@@ -9,6 +9,7 @@
 
 mod keeper;
 mod log_growth;
+mod restore_time;
 
 use super::{
     Archiver,
@@ -24,6 +25,7 @@ use crate::{
 use bytes::Bytes;
 use keeper::{Job, Jobs, keeper_of, next_number};
 use log_growth::LogGrowth;
+use restore_time::RestoreTime;
 use std::collections::BTreeMap;
 use strata_archive::{
     Cut,
@@ -50,10 +52,16 @@ pub(crate) struct Checkpoints {
     /// The last one that reads back.
     written: BTreeMap<ShardId, Written>,
     growth: LogGrowth,
+    restore_time: RestoreTime,
     jobs: Jobs,
 }
 
 impl Checkpoints {
+    /// How long this node would take to restore its replicas; none before the first look.
+    pub(super) fn restore_ms(&self) -> Option<u64> {
+        self.restore_time.estimate_ms
+    }
+
     pub(super) fn memory_bytes(&self) -> u64 {
         self.jobs.values().map(Job::memory_bytes).sum()
     }
@@ -135,11 +143,14 @@ impl Archiver {
 
     /// Begins what is due, and goes on with what is under way.
     pub(super) fn run_checkpoints<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let is_time_to_look = cx.env.tick.is_multiple_of(limits::CHECKPOINT_LOOK_TICKS);
+        if let Some(open) = self.open.as_mut().filter(|_| is_time_to_look) {
+            open.checkpoints.restore_time.look(cx.shards.statuses(), self.settings.replay_threads);
+        }
         if !self.may_write_objects() || self.state.is_behind() {
             return;
         }
         self.run_jobs(cx);
-        let is_time_to_look = cx.env.tick.is_multiple_of(limits::CHECKPOINT_LOOK_TICKS);
         if let Some(open) = self.open.as_mut().filter(|_| is_time_to_look) {
             open.checkpoints.growth.look(cx.shards.statuses().map(|replica| (replica.shard, replica.checkpoint_number())));
         }
@@ -207,7 +218,8 @@ impl Archiver {
             return;
         }
         let parts = written.map_or(0, |written| written.bytes / settings.part_bytes);
-        let is_due = checkpoints.growth.objects_since_checkpoint(shard) > settings.checkpoint_log_objects.max(parts);
+        let is_due = checkpoints.growth.objects_since_checkpoint(shard) > settings.checkpoint_log_objects.max(parts)
+            || checkpoints.restore_time.due.contains(&shard);
         let is_coming = checkpoints.runs.contains_key(&shard) || checkpoints.forced.contains_key(&shard);
         if !is_coming && ((is_due && settings.checkpoint_interval_ms.is_some()) || open.archive.needs_stamp(cx.env.now_ms, shard)) {
             cx.propose(shard, Proposal::Stamp);

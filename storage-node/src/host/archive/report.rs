@@ -62,6 +62,7 @@ impl Archiver {
             claim: open.publication.claim_state(),
             refuses_writes: self.state.refuses_writes,
             objects: status.objects,
+            restore_millis: open.checkpoints.restore_ms(),
             floor_millis: open.retaining.horizon.floor_ms,
             backups: open.retaining.recorded(),
             removed: open.retaining.removed(),

@@ -24,7 +24,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
-use strata_archive::write::log::Position;
+use strata_archive::{restore::cost::Backlog, write::log::Position};
 use strata_base::{
     ShardId, SlotRange,
     planted::{Mistake, planted},
@@ -55,6 +55,8 @@ pub(super) struct Replica<T> {
     pub(super) generation: u64,
     pub(super) applied: Applied,
     pub(super) terms: TermHistory,
+    /// The log that a restore would replay.
+    pub(super) backlog: Backlog,
     /// Why it stopped for ever, if it did.
     pub(super) stopped: Option<String>,
     pub(super) lead: Lead,
@@ -88,6 +90,7 @@ impl<T> Replica<T> {
             generation: 0,
             applied: Applied::default(),
             terms: TermHistory::default(),
+            backlog: Backlog::default(),
             stopped: None,
             lead: Lead::Not,
             uses: None,
@@ -131,6 +134,7 @@ impl<T> Replica<T> {
             proposed: self.writes.last_proposed(),
             applied: self.applied,
             last_write: self.last_write,
+            backlog: self.backlog,
             agreed: self.agreed.clone(),
             archived: self.archive.archived(),
             anchor: self.archive.anchor,

@@ -113,7 +113,7 @@ impl<T> LoopContext<'_, T> {
             return Ok(self.begin_replica(shard, empty));
         }
         let opened = tablets.open(shard, generation).and_then(|tablet| read_state(&tablet).map(|state| (tablet, state)));
-        let (tablet, State { applied, descriptor, agreed, terms }) = match opened {
+        let (tablet, State { applied, descriptor, agreed, terms, backlog }) = match opened {
             Ok(found) => found,
             Err(error) if self.node.others().next().is_some() => return Ok(self.replica_without_tablet(shard, empty, generation, &error)),
             Err(error) => return Ok(self.stopped_replica(shard, peer, generation, error.to_string())),
@@ -128,6 +128,7 @@ impl<T> LoopContext<'_, T> {
         replica.last_write = applied.index;
         replica.agreed = agreed;
         replica.terms = terms;
+        replica.backlog = backlog;
         replica.writes.begin_after(applied.hlc);
         replica.descriptor = Some(descriptor);
         Ok(replica)

@@ -20,6 +20,7 @@ use strata_archive::{
         documents::{CheckpointDocument, Document},
         log_object::LogPlace,
     },
+    restore::cost::Backlog,
     write::log::Position,
 };
 use strata_base::{Hlc, PeerId, ShardId, StoreId};
@@ -105,6 +106,8 @@ pub(crate) struct ReplicaStatus {
     pub(crate) applied: Applied,
     /// The last applied entry that holds commands; too late rather than too early.
     pub(crate) last_write: u64,
+    /// The log that a restore would replay.
+    pub(crate) backlog: Backlog,
     /// The documents that the shard agreed on last.
     pub(crate) agreed: BTreeMap<AgreementKind, Agreed>,
     pub(crate) archived: Position,

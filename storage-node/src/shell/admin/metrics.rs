@@ -277,6 +277,14 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::gauge("strata_checkpoint_interval_seconds", &[], "The configured time between checkpoints; 0 for none.", |node, out| {
         out.set(node.checkpoint_age.map(|(_, interval_ms)| interval_ms / 1_000));
     }),
+    Metric::gauge(
+        "strata_restore_estimate_seconds",
+        &[],
+        "Estimated time to restore this node's replicas from the bucket.",
+        |node, out| {
+            out.set(node.archive().and_then(|archive| archive.restore_millis).map(|millis| millis.div_ceil(1_000)));
+        },
+    ),
     Metric::gauge("strata_checkpoints_failing", &[], "Shards that this node leads whose checkpoint fails.", |node, out| {
         out.set(node.archived(|shard| shard.checkpointing.as_ref()?.problem.as_ref().map(|_| 1)));
     }),

@@ -2,7 +2,7 @@
 
 use super::{membership::ChangeContext, memory, terms::TERMS_KEY};
 use crate::{
-    agreement::{Agreed, Agreement, Comparison, LogEntry},
+    agreement::{Agreed, Agreement, AgreementKind, Comparison, LogEntry},
     bridge::apply_effect,
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY},
     host::{
@@ -23,6 +23,9 @@ use strata_engine::tablet::{TabletChange, TabletFamily};
 use strata_kv::record::split_segment_key;
 use strata_node_api::MemberChange;
 use strata_raft_group::{Committed, Payload};
+
+/// The key of a replica's backlog in the system family. Older builds neither read nor update it.
+pub(super) const BACKLOG_KEY: &[u8] = b"backlog";
 
 impl<T> Replica<T> {
     /// Applies entries in order, or holds them while the tablet's disk is behind: the event loop would wait for it otherwise.
@@ -84,7 +87,7 @@ impl<T> Replica<T> {
         let mut places = Vec::with_capacity(committed.len());
         let mut archived = Vec::new();
         let mut comparison = None;
-        let agreements_before = self.agreements();
+        let (agreements_before, backlog_before) = (self.agreements(), self.backlog);
         while comparison.is_none()
             && let Some(entry) = committed.next()
         {
@@ -104,6 +107,9 @@ impl<T> Replica<T> {
         let terms = (applied.term != self.applied.term).then(|| self.terms.extended(self.applied.place(), &places));
         if let Some(terms) = &terms {
             changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(TERMS_KEY), terms.encode(self.shard)));
+        }
+        if self.backlog.has_moved_from(&backlog_before) {
+            changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(BACKLOG_KEY), self.backlog.encode(self.shard)));
         }
         let Some(tablet) = &self.tablet else { return self.stop(cx, "it has entries to apply and no tablet".to_owned()) };
         self.writes.observe(&changes);
@@ -181,6 +187,9 @@ fn agree<T>(replica: &mut Replica<T>, agreement: Agreement, changes: &mut Vec<Ta
     let Agreement { kind, number, document, .. } = agreement;
     let next = replica.agreed.get(&kind).map_or(0, |last| last.number + 1);
     if number == next {
+        if kind == AgreementKind::Checkpoint {
+            replica.backlog.note_checkpoint(&document);
+        }
         let agreed = Agreed { number, document };
         changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(kind.key()), agreed.encode()));
         replica.agreed.insert(kind, agreed);
@@ -200,7 +209,8 @@ fn apply_entry<T>(
     match payload {
         Payload::Empty => {}
         Payload::Normal(bytes) => {
-            replica.raft.unflushed_bytes += bytes.len() as u64;
+            let (entry_bytes, changes_before) = (bytes.len() as u64, changes.len());
+            replica.raft.unflushed_bytes += entry_bytes;
             let entry = LogEntry::decode(bytes).map_err(|error| format!("cannot apply entry {index}: {error}"))?;
             let hlc_before = applied.hlc;
             applied.hlc = hlc_before.max(entry.hlc());
@@ -213,6 +223,7 @@ fn apply_entry<T>(
                             effect => apply_effect(effect, changes, &mut applied.counts),
                         }
                     }
+                    replica.backlog.add(index, (changes.len() - changes_before) as u64, entry_bytes);
                 }
                 LogEntry::Agreement(agreement) => agree(replica, agreement, changes),
                 LogEntry::Comparison(comparison) => return Ok(Some(comparison)),
@@ -242,4 +253,31 @@ fn apply_entry<T>(
         }
     }
     Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::snapshot::read_state, *};
+    use crate::host::testing::Leader;
+    use strata_archive::restore::cost::Backlog;
+    use strata_base::{Hlc, ShardId};
+
+    fn replica(leader: &mut Leader) -> &mut Replica<()> {
+        leader.host.first_loop_mut().replicas.get_mut(&ShardId(1)).expect("it is there")
+    }
+
+    #[test]
+    fn the_backlog_is_kept_in_the_tablet_and_ends_with_a_checkpoint() {
+        let mut leader = Leader::new();
+        replica(&mut leader).backlog = Backlog::default();
+        replica(&mut leader).backlog.add(6, 4_095, 1);
+        assert_eq!(leader.run("SET key value").len(), 1);
+        let replica = replica(&mut leader);
+        let stored = read_state(replica.tablet.as_ref().expect("it has one")).expect("memory can be read").backlog;
+        assert!(stored.has_moved_from(&Backlog::default()) && !stored.has_moved_from(&replica.backlog), "{stored:?}");
+
+        let document = Bytes::from_static(include_bytes!("../../../../archive/testdata/format/v1/checkpoint.json"));
+        agree(replica, Agreement { kind: AgreementKind::Checkpoint, number: 0, hlc: Hlc::ZERO, document }, &mut Vec::new());
+        assert!(!replica.backlog.has_moved_from(&Backlog::default()));
+    }
 }

@@ -1,6 +1,9 @@
 //! Snapshots: a tablet's files instead of a log that is no longer there.
 
-use super::terms::{TERMS_KEY, TermHistory};
+use super::{
+    apply::BACKLOG_KEY,
+    terms::{TERMS_KEY, TermHistory},
+};
 use crate::{
     agreement::{Agreed, AgreementKind},
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor},
@@ -17,6 +20,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
+use strata_archive::restore::cost::Backlog;
 use strata_base::{
     PeerId, ShardId,
     planted::{Mistake, planted},
@@ -138,7 +142,7 @@ impl<T> Replica<T> {
         generation: u64,
         cut: ReplicaBatch,
     ) {
-        let State { applied, descriptor, agreed, terms } = state;
+        let State { applied, descriptor, agreed, terms, backlog } = state;
         let closes = self.tablet.replace(cx.cached(self.shard, tablet));
         self.generation = generation;
         self.applied = if planted(Mistake::SnapshotWithoutHlc) { Applied { hlc: self.applied.hlc, ..applied } } else { applied };
@@ -149,6 +153,7 @@ impl<T> Replica<T> {
         self.descriptor = Some(descriptor);
         self.agreed = agreed;
         self.terms = terms;
+        self.backlog = backlog;
         self.last_write = applied.index;
         self.raft.correspondents.clear();
         self.raft.is_recorded = true;
@@ -175,6 +180,7 @@ pub(crate) struct State {
     pub(crate) descriptor: Descriptor,
     pub(crate) agreed: BTreeMap<AgreementKind, Agreed>,
     pub(crate) terms: TermHistory,
+    pub(crate) backlog: Backlog,
 }
 
 /// Reads what a tablet says of itself.
@@ -191,5 +197,6 @@ pub(crate) fn read_state(tablet: &Arc<dyn Tablet>) -> Result<State, strata_engin
         }
     }
     let terms = TermHistory::decode(descriptor.shard, &tablet.get(TabletFamily::System, TERMS_KEY)?.unwrap_or_default());
-    Ok(State { applied, descriptor, agreed, terms })
+    let backlog = tablet.get(TabletFamily::System, BACKLOG_KEY)?.and_then(|record| Backlog::decode(descriptor.shard, &record));
+    Ok(State { applied, descriptor, agreed, terms, backlog: backlog.unwrap_or_default() })
 }

@@ -168,6 +168,7 @@ fn open_archive() -> ArchiveReport {
         claim: ClaimState::Taken,
         refuses_writes: false,
         objects: 0,
+        restore_millis: None,
         // As if it had just been trimmed.
         floor_millis: Timestamp::now().as_millisecond().unsigned_abs() - 7 * 86_400_000,
         removed: 0,
