@@ -184,6 +184,11 @@ pub trait Tablet: Send + Sync {
     /// Whether a write would wait for the disk now, since flushes or compactions are far behind: a host loop writes later.
     fn is_stalled(&self) -> bool;
 
+    /// Lets more flushed files gather before each compaction, or ends that. It suits a tablet that nobody reads. Waits for the disk.
+    fn defer_compactions(&self, _is_deferred: bool) -> Result<(), EngineError> {
+        Ok(())
+    }
+
     /// Makes everything written before this call durable. Waits for the disk: not to be called from a host loop.
     fn flush(&self) -> Result<(), EngineError>;
 

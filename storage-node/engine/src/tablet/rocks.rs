@@ -510,6 +510,13 @@ impl Tablet for RocksTablet {
         self.db.write_opt(&batch, &self.write_options).map_err(EngineError::failed("cannot write a tablet"))
     }
 
+    fn defer_compactions(&self, is_deferred: bool) -> Result<(), EngineError> {
+        // RocksDB's default is 4, and it slows writers down at 20.
+        let options = [("level0_file_num_compaction_trigger", if is_deferred { "12" } else { "4" })];
+        let set = |family| self.db.set_options_cf(self.family(family), &options);
+        TabletFamily::ALL.into_iter().try_for_each(set).map_err(EngineError::failed("cannot configure a tablet"))
+    }
+
     fn is_stalled(&self) -> bool {
         [IS_WRITE_STOPPED, ACTUAL_DELAYED_WRITE_RATE]
             .into_iter()

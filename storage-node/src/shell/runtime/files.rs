@@ -1,5 +1,5 @@
 //! The thread that works with files of checkpoints and restores, so that neither the host nor the flushes of tablets wait for them. Digests of
-//! whole tablets it hands on.
+//! whole tablets, and the replay of logs, it hands on.
 //!
 //! ```text
 //! <data_dir>/checkpoints/<shard>-<attempt>/   hard links of one checkpoint, until it counts or is given up
@@ -7,13 +7,16 @@
 //! <data_dir>/restore/<object>                 a fetched file, whole and synced
 //! ```
 
+mod replay_pool;
 mod replayer;
+
+pub use replay_pool::ReplayPool;
 
 use super::{rate_limit::Pace, threads::HostHandle};
 use crate::{
     bridge::segment_rows,
     descriptor::{APPLIED_KEY, Applied},
-    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, required_files, seal, supply_file},
+    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, required_files, supply_file},
     shell::peer::snapshot::is_plain_name,
 };
 use bytes::Bytes;
@@ -55,20 +58,21 @@ pub struct FilesWorker {
     pub data_dir: PathBuf,
     /// How fast files are read that go to the bucket.
     pub pace: Arc<Pace>,
+    /// The threads that replay logs.
+    pub replays: ReplayPool,
 }
 
 impl FilesWorker {
     /// Works until the host is gone.
     pub fn run(self, work: &Receiver<FilesWork>) {
-        let mut replayer = Replayer::new(self.host.memory.clone());
         while let Ok(work) = work.recv() {
-            if let Some(done) = self.perform(work, &mut replayer) {
+            if let Some(done) = self.perform(work) {
                 self.host.give(Event::Files(Box::new(done)));
             }
         }
     }
 
-    fn perform(&self, work: FilesWork, replayer: &mut Replayer) -> Option<FilesDone> {
+    fn perform(&self, work: FilesWork) -> Option<FilesDone> {
         Some(match work {
             FilesWork::Checkpoint { shard, attempt, tablet, known } => {
                 let result = self.checkpoint(shard, attempt, &tablet, known);
@@ -87,7 +91,11 @@ impl FilesWorker {
                 let _ = fs::remove_dir_all(self.checkpoint_folder(shard, attempt));
                 return None;
             }
-            FilesWork::FindFetched => FilesDone::Found(self.find_fetched()),
+            FilesWork::FindFetched => {
+                // The host takes every later result for one of the new restore.
+                self.replays.drain();
+                FilesDone::Found(self.find_fetched())
+            }
             FilesWork::WriteFetched { object, offset, bytes } => {
                 let result = self.write_fetched(object, offset, &bytes).map_err(|error| format!("cannot write a fetched file: {error}"));
                 FilesDone::FetchedWritten { object, offset, result }
@@ -97,16 +105,17 @@ impl FilesWorker {
                 FilesDone::FetchedFinished { object, result }
             }
             FilesWork::Build { shard, files, absent } => {
-                replayer.release(shard);
+                self.replays.release(shard);
                 self.build(shard, &files, absent.as_deref()).unwrap_or_else(|error| FilesDone::Built { shard, result: Err(error) })
             }
             FilesWork::Supply { attempt, tablet, name, supply } => supply_file(attempt, tablet.as_ref(), &name, supply),
             FilesWork::Replay { shard, tablet, applied, entries } => {
-                FilesDone::Replayed { shard, result: replayer.replay(shard, &tablet, *applied, entries) }
+                self.offload(move |replayer| FilesDone::Replayed { shard, result: replayer.replay(shard, &tablet, *applied, entries) });
+                return None;
             }
             FilesWork::Seal { shard, tablet } => {
-                replayer.release(shard);
-                FilesDone::Sealed { shard, result: seal(&tablet) }
+                self.offload(move |replayer| FilesDone::Sealed { shard, result: replayer.seal(shard, &tablet) });
+                return None;
             }
             FilesWork::ClearFetched => {
                 let _ = fs::remove_dir_all(self.data_dir.join(RESTORE));
@@ -128,6 +137,11 @@ impl FilesWorker {
                 return None;
             }
         })
+    }
+
+    fn offload(&self, work: impl FnOnce(&Replayer) -> FilesDone + Send + 'static) {
+        let host = self.host.clone();
+        self.replays.run(move |replayer| host.give(Event::Files(Box::new(work(replayer)))));
     }
 
     fn checkpoint_folder(&self, shard: ShardId, attempt: u64) -> PathBuf {

@@ -13,7 +13,7 @@ pub(super) use inboxes::Inboxes;
 
 use super::{
     clock::SystemClock,
-    files::FilesWorker,
+    files::{FilesWorker, ReplayPool},
     log_writer::LogWriter,
     rate_limit::Pace,
     readers::Readers,
@@ -91,6 +91,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
         (Duration::from_millis(settings.tick_millis), around.clock, around.fatal.clone(), around.data_dir.clone());
     let (log, tablets, store) = (stores.log.clone(), stores.tablets.clone(), stores.identity.store);
     let memory = settings.memory.clone();
+    let replays = ReplayPool::start(settings.tier.as_ref().map_or(1, |tier| tier.replay_threads), memory.clone(), &fatal);
     let host = Host::new(settings, stores, clock.now())?;
     let inboxes = Arc::new(Inboxes::new(host.placement()));
     let (publish, routes) = watch::channel(Arc::new(RouteTable::default()));
@@ -110,7 +111,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
 
     let writer = LogWriter { log: log.clone(), inboxes, clock, fatal: fatal.clone() };
     let pace = Arc::new(Pace::new(clock));
-    let files = FilesWorker { tablets: tablets.clone(), host: handle.clone(), data_dir: data_dir.clone(), pace: pace.clone() };
+    let files = FilesWorker { tablets: tablets.clone(), host: handle.clone(), data_dir: data_dir.clone(), pace: pace.clone(), replays };
     // For control's first turn: a node that leads at once would fill a disk of which it knows nothing.
     look_at_disk(&handle, &data_dir);
     let performer = Arc::new(Performer {

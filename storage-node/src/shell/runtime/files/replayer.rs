@@ -5,12 +5,12 @@
 
 use crate::{
     descriptor::Applied,
-    host::replay,
+    host::{replay, seal},
     memory::{Account, Purpose},
 };
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Weak},
+    sync::{Arc, Mutex, PoisonError, Weak},
     thread::{Builder, JoinHandle},
 };
 use strata_archive::{Entry, shares::Shares};
@@ -20,12 +20,24 @@ use strata_engine::tablet::Tablet;
 /// A write takes no further entry once it has this many bytes. Small effects take several times their size once they are decoded.
 const WRITE_BYTES: u64 = 512 << 10;
 
+/// A tablet's compactions are deferred once it has replayed this many bytes. Changing its options takes several syncs.
+const LONG_REPLAY_BYTES: u64 = 4 << 20;
+
+/// Several threads may use it at once, each for another shard.
 pub(super) struct Replayer {
     account: Account,
+    round_bytes: u64,
+    /// A thread that waits for flushes holds this lock, which stops the others after their current write.
+    rounds: Mutex<Rounds>,
+}
+
+#[derive(Default)]
+struct Rounds {
     /// The tablets that were written in this round. Those of an abandoned restore must close.
     written: BTreeMap<ShardId, Weak<dyn Tablet>>,
     written_bytes: u64,
-    round_bytes: u64,
+    /// The bytes of each shard in all rounds.
+    replayed_bytes: BTreeMap<ShardId, u64>,
     /// Flushes the tablets of the round before.
     flusher: Option<JoinHandle<()>>,
 }
@@ -33,12 +45,12 @@ pub(super) struct Replayer {
 impl Replayer {
     pub(super) fn new(account: Account) -> Replayer {
         let round_bytes = Shares::of(account.capacity_bytes()).unflushed_bytes / 2;
-        Replayer { account, written: BTreeMap::new(), written_bytes: 0, round_bytes, flusher: None }
+        Replayer { account, round_bytes, rounds: Mutex::default() }
     }
 
     /// Does [`replay`] in short writes. Waits for the disk.
     pub(super) fn replay(
-        &mut self,
+        &self,
         shard: ShardId,
         tablet: &Arc<dyn Tablet>,
         mut applied: Applied,
@@ -49,25 +61,55 @@ impl Replayer {
             // For RocksDB's copy. The fetch counts the entries themselves.
             reserved.resize(bytes as usize);
             applied = replay(tablet, applied, batch)?;
-            self.written.insert(shard, Arc::downgrade(tablet));
-            self.written_bytes += bytes;
-            if self.written_bytes >= self.round_bytes {
-                self.end_round()?;
-            }
-            // Such an entry is too long to be in memory beside the next one.
-            if bytes >= self.round_bytes {
-                self.await_flushes();
+            let total_bytes = self.count_write(shard, tablet, bytes)?;
+            // Each compaction of a few small files would rewrite the whole level below them.
+            if total_bytes >= LONG_REPLAY_BYTES && total_bytes - bytes < LONG_REPLAY_BYTES {
+                defer_compactions(tablet.as_ref(), true)?;
             }
         }
         Ok(applied)
     }
 
-    /// Lets go of a shard's tablet, which is about to be sealed or replaced.
-    pub(super) fn release(&mut self, shard: ShardId) {
-        self.written.remove(&shard);
-        self.await_flushes();
+    /// Does [`seal`], and lets the tablet compact as usual.
+    pub(super) fn seal(&self, shard: ShardId, tablet: &Arc<dyn Tablet>) -> Result<(), String> {
+        if self.release(shard) >= LONG_REPLAY_BYTES {
+            defer_compactions(tablet.as_ref(), false)?;
+        }
+        seal(tablet)
     }
 
+    /// Lets go of a shard's tablet, which is about to be sealed or replaced. Returns the bytes that it has replayed.
+    pub(super) fn release(&self, shard: ShardId) -> u64 {
+        let mut rounds = self.rounds.lock().unwrap_or_else(PoisonError::into_inner);
+        rounds.written.remove(&shard);
+        rounds.await_flushes();
+        rounds.replayed_bytes.remove(&shard).unwrap_or(0)
+    }
+
+    /// Waits while flushes are behind. Returns the bytes that the shard has replayed.
+    fn count_write(&self, shard: ShardId, tablet: &Arc<dyn Tablet>, bytes: u64) -> Result<u64, String> {
+        let mut rounds = self.rounds.lock().unwrap_or_else(PoisonError::into_inner);
+        rounds.written.insert(shard, Arc::downgrade(tablet));
+        rounds.written_bytes += bytes;
+        if rounds.written_bytes >= self.round_bytes {
+            rounds.end_round()?;
+        }
+        // Such an entry is too long to be in memory beside the next one.
+        if bytes >= self.round_bytes {
+            rounds.await_flushes();
+        }
+        let total_bytes = rounds.replayed_bytes.entry(shard).or_default();
+        *total_bytes += bytes;
+        Ok(*total_bytes)
+    }
+}
+
+/// A tablet with absent files does not compact at all.
+fn defer_compactions(tablet: &dyn Tablet, is_deferred: bool) -> Result<(), String> {
+    if tablet.attachment().is_some() { Ok(()) } else { tablet.defer_compactions(is_deferred).map_err(|error| error.to_string()) }
+}
+
+impl Rounds {
     fn end_round(&mut self) -> Result<(), String> {
         self.await_flushes();
         self.written_bytes = 0;
@@ -114,7 +156,7 @@ mod tests {
     #[test]
     fn all_tablets_together_hold_two_rounds_at_most() {
         for shards in [1_usize, 64] {
-            let mut replayer = Replayer { round_bytes: 5 * ENTRY_OVERHEAD_BYTES, ..Replayer::new(Account::default()) };
+            let replayer = Replayer { round_bytes: 5 * ENTRY_OVERHEAD_BYTES, ..Replayer::new(Account::default()) };
             let tablets: Vec<Arc<MemoryTablet>> = (0..shards).map(|_| Arc::default()).collect();
             for (index, shard) in (0..256_usize).map(|write| ((write / shards) as u64, write % shards)) {
                 let (tablet, before) = (tablets[shard].clone() as Arc<dyn Tablet>, Applied { index, ..Applied::default() });
