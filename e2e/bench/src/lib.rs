@@ -43,6 +43,7 @@ mod servers;
 pub mod size;
 
 pub use rows::{
+    archive::worst_day::WorstDaySettings,
     commands::{rivals::RivalsSettings, wear::WearSettings},
     lab::measure as measure_on_lab,
     node::{cold::read_tablets, crowd::CrowdSettings},
@@ -105,6 +106,8 @@ pub struct Wish {
     pub rivals: RivalsSettings,
     /// The nodes and clients of the row `crowd`.
     pub crowd: CrowdSettings,
+    /// The keys and the duration of the row `worst_day`.
+    pub worst_day: WorstDaySettings,
     /// etcd's program.
     pub etcd: Option<PathBuf>,
 }

@@ -2,7 +2,9 @@
 
 use clap::{Parser, Subcommand};
 use std::{path::PathBuf, time::Duration};
-use strata_bench::{CrowdSettings, RivalsSettings, WearSettings, Wish, help, measure_on_lab, parse_seconds, read_tablets, run, size};
+use strata_bench::{
+    CrowdSettings, RivalsSettings, WearSettings, Wish, WorstDaySettings, help, measure_on_lab, parse_seconds, read_tablets, run, size,
+};
 use strata_e2e::{failure::Failure, harness::kubernetes::lab::Lab, say::say};
 
 /// What we cost beside etcd and redis-server: ratios, measured in turn in one run on one disk.
@@ -86,6 +88,8 @@ struct Arguments {
     rivals: RivalsSettings,
     #[command(flatten)]
     crowd: CrowdSettings,
+    #[command(flatten)]
+    worst_day: WorstDaySettings,
     /// Within the network of this lab, where this program starts itself.
     #[arg(long, hide = true)]
     lab: Option<String>,
@@ -132,6 +136,7 @@ impl Arguments {
             wear: self.wear.clone(),
             rivals: self.rivals.clone(),
             crowd: self.crowd.clone(),
+            worst_day: self.worst_day.clone(),
             etcd: self.etcd.clone(),
         }
     }

@@ -24,7 +24,7 @@ pub fn key_name(number: u32) -> String {
 }
 
 /// The same without an allocation.
-pub(super) fn key_bytes(number: u32) -> [u8; KEY_BYTES] {
+pub fn key_bytes(number: u32) -> [u8; KEY_BYTES] {
     let mut key = *b"key:000000000000";
     decimal(number.into(), &mut key);
     key

@@ -5,3 +5,4 @@ pub mod load;
 pub mod load_growth;
 pub mod restore;
 pub mod tiering;
+pub mod worst_day;

@@ -1,7 +1,7 @@
 //! The name and the targets of every row, as `--help` shows them. The rows of `strata-bench size` print theirs with their figures.
 
 use super::{
-    archive::tiering,
+    archive::{tiering, worst_day},
     commands::{collections, consumers, families, keyrange, queue, rivals, wear},
     lab::{self, many_clusters, old_archive, plain_port, scale_out},
     node::{crowd, scrub, traces, write_path},
@@ -68,6 +68,13 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
     (tiering::FREEZING, &["p99 of hot GETs at most 1.15x that afterwards"]),
     (tiering::OUTAGE, &["hot commands work, cold reads fail within 5 s"]),
     ("restore", &["at least 0.8x the rate of plain parallel GETs"]),
+    (
+        worst_day::NAME,
+        &[
+            "a restore within twice that of a fresh backup plus 120 s, estimated within a factor of 2",
+            "checkpoints upload at most 3x the bytes of the log",
+        ],
+    ),
     ("first_read", &["at 16 GiB at most 1.3x the time at 1 GiB, with at most 2% fetched"]),
     ("bulk_load_vs_set", &["at least 20x the rate of pipelined SETs"]),
     ("bulk_load_growth", &["ten times the rows take at most 12x the time, and the same memory"]),
@@ -100,7 +107,7 @@ pub fn help() -> String {
     format!(
         "Rows and their targets:\n{rows}\n\
          These run on the lab for up to an hour: {on_lab}.\n\
-         They, `crowd` and `rivals*` run only where they are named. The rows of `size` print their targets.\n\n\
+         They, `crowd`, `worst_day` and `rivals*` run only where they are named. The rows of `size` print their targets.\n\n\
          Targets that `cargo test --workspace --test` measures:\n{tests}"
     )
 }
