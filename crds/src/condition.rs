@@ -105,7 +105,7 @@ pub enum ErrorClass {
     InvalidSchedule,
     /// A table would have too many shards, or a load does not fit its table. The message says what to change.
     InvalidTable,
-    /// A declared split is not possible: the data is in one slot, the feature level is too low, or the cluster has 512 shards. Nothing was changed.
+    /// A split is not possible: the data is in one slot, the feature level is too low, or the cluster has too many shards. Nothing was changed.
     InvalidSplit,
     /// A declared durability is not in effect: the feature level is too low, or the cluster has one zone or one replica. The table has the default.
     InvalidDurability,

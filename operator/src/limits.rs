@@ -173,8 +173,14 @@ const _: () = assert!(PROBE_PERIOD.as_secs() + BUCKET_DEADLINE.as_secs() * 2 < 6
 /// Shards of all tables of a cluster together.
 pub const SHARDS_MAX: usize = strata_node_api::SHARDS_MAX;
 
-/// The default of `split.aboveSize`, in bytes. Such a shard is copied to another node in minutes, and 512 of them hold 16 TiB.
+/// The default of `split.aboveSize`, in bytes. Such a shard is copied to another node in minutes.
 pub const SPLIT_ABOVE_BYTES: u64 = 32 << 30;
+
+/// That default doubles with every so many shards of the cluster. An evenly filled table then holds 32 TiB in 256 shards.
+pub const SPLIT_DOUBLING_SHARDS: usize = 128;
+
+/// The number of shards that splits by size leave free for new tables, loads and `split.minShards`.
+pub const SHARDS_RESERVED: usize = 128;
 
 /// The lowest `split.aboveSize` that counts, in bytes. Splits cannot be undone, so a forgotten unit must not make 512 shards of a small table.
 pub const SPLIT_ABOVE_BYTES_MIN: u64 = 64 << 20;

@@ -15,7 +15,8 @@ pub struct SplitPolicy {
     #[x_kube(validation = Rule::new("self >= 1 && self <= 512").message("split.minShards is out of bounds: choose between 1 and 512"))]
     pub min_shards: Option<i32>,
     /// A shard is split when its keys and values take more than this on one node. Cold values in the bucket do not count. A value below 64Mi is
-    /// treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Default: 32Gi.
+    /// treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Such splits end when the cluster has 384 shards.
+    /// Default: 32Gi, doubled for every 128 shards of the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)$')")
         .message("split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi"))]

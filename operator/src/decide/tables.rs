@@ -100,6 +100,16 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     }
 }
 
+/// The number of shards of each named table. One that a load is replacing counts once, with the higher number.
+fn shards_by_name(catalog: &Catalog) -> BTreeMap<&str, usize> {
+    let mut shards: BTreeMap<&str, usize> = BTreeMap::new();
+    for table in catalog.tables.iter().filter(|table| table.state != TableState::Closing) {
+        let most = shards.entry(&table.name).or_default();
+        *most = table.shards.len().max(*most);
+    }
+    shards
+}
+
 impl<'a> Pass<'a> {
     fn create(&mut self, spec: &TableSpec) {
         if self.awaits_level(&spec.name) {
@@ -117,11 +127,8 @@ impl<'a> Pass<'a> {
 
     /// A restore keeps the first members of all shards in one object of Kubernetes, which bounds their number.
     fn check_shards(&self, name: &str, shards: usize) -> Result<(), String> {
-        let mut others: BTreeMap<&str, usize> = BTreeMap::new();
-        for table in self.next.tables.iter().filter(|table| table.name != name && table.state != TableState::Closing) {
-            let most = others.entry(&table.name).or_default();
-            *most = table.shards.len().max(*most);
-        }
+        let mut others = shards_by_name(&self.next);
+        others.remove(name);
         let room = SHARDS_MAX.saturating_sub(status::default_shards(self.seen, self.view, self.life) + others.values().sum::<usize>());
         if shards > room {
             return Err(format!("table {name} would have {shards} shards, and {room} of a cluster's {SHARDS_MAX} are free: choose fewer"));

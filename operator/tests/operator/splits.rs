@@ -35,6 +35,8 @@ fn impossible_splits_are_named_and_change_nothing() {
     for (seen, reason) in [
         (with("{minShards: 3}", 3, [0, 0]), "raise spec.featureLevel to 4"),
         (with("{aboveSize: 1Gi}", 4, [0, 2]), "more hash tags"),
+        (after([1, 40], |_| {}), "more hash tags"),
+        (after([200, 200], |seen| seen.cluster.spec.tables = vec![yaml("{name: jobs, shards: 382}")]), "kept for tables and loads"),
         (with_table("{name: jobs, slots: One, shards: 1, split: {minShards: 2}}"), "one slot"),
         (with_table("{name: jobs, shards: 1, split: {minShards: 511}}"), "may have 512"),
     ] {
@@ -44,5 +46,21 @@ fn impossible_splits_are_named_and_change_nothing() {
             "{reason}: {problems:?}"
         );
         assert_eq!(catalog(&seen).splits, []);
+    }
+}
+
+#[test]
+fn the_default_size_grows_with_the_shards_and_only_min_shards_uses_the_reserve() {
+    // The default table has two more.
+    for (table, half_gib, splits) in [
+        ("shards: 125", 17, 1),
+        ("shards: 126", 17, 0),
+        ("shards: 126", 33, 1),
+        ("shards: 381, split: {aboveSize: 1Gi}", 1, 1),
+        ("shards: 382, split: {aboveSize: 1Gi}", 1, 0),
+        ("shards: 382, split: {minShards: 383}", 1, 1),
+    ] {
+        let seen = after([half_gib; 2], |seen| seen.cluster.spec.tables = vec![yaml(&format!("{{name: jobs, {table}}}"))]);
+        assert_eq!(catalog(&seen).splits.len(), splits, "{table}, halves of {half_gib} GiB");
     }
 }

@@ -2,11 +2,11 @@
 //!
 //! One split rewrites files at a time. The copying of cold values may take hours, and holds back only the two halves.
 
-use super::Pass;
+use super::{Pass, shards_by_name};
 use crate::{
     decide::status,
     life,
-    limits::{SHARDS_MAX, SPLIT_ABOVE_BYTES, SPLIT_ABOVE_BYTES_MIN, WORK_SHOWN_MAX},
+    limits::{SHARDS_MAX, SHARDS_RESERVED, SPLIT_ABOVE_BYTES, SPLIT_ABOVE_BYTES_MIN, SPLIT_DOUBLING_SHARDS, WORK_SHOWN_MAX},
     tables, view,
 };
 use std::cmp::Reverse;
@@ -100,19 +100,22 @@ impl Pass<'_> {
         SlotRange::cover_all(shards.iter().map(|shard| shard.slots)).then_some(shards)
     }
 
-    /// The splits that a table's policy asks for, the largest shard first. One that is declared and impossible is a problem.
+    /// The splits that a table's policy asks for, the largest shard first. One that is impossible is a problem.
     fn wanted(&mut self, listed: &Catalog, table: TableId, policy: Option<&SplitPolicy>) -> Vec<Split> {
         let shards = listed.serving_shards(table);
         let missing = policy.and_then(|policy| usize::try_from(policy.min_shards?).ok()).unwrap_or(0).saturating_sub(shards.len());
-        let bytes_max =
-            policy.and_then(|policy| policy.above_size.as_ref()?.bytes()).unwrap_or(SPLIT_ABOVE_BYTES).max(SPLIT_ABOVE_BYTES_MIN);
+        let total = listed.default_shards.len() + shards_by_name(listed).values().sum::<usize>();
+        let default_bytes = SPLIT_ABOVE_BYTES << (total.min(SHARDS_MAX) / SPLIT_DOUBLING_SHARDS);
+        let bytes_max = policy.and_then(|policy| policy.above_size.as_ref()?.bytes()).unwrap_or(default_bytes).max(SPLIT_ABOVE_BYTES_MIN);
         let halves = |shard: &TableShard| self.leader(shard.shard).and_then(|(.., led)| led.half_bytes).unwrap_or_default();
         let bytes = |shard: &TableShard| halves(shard).iter().sum::<u64>();
         let widest = shards.iter().map(|shard| shard.slots.served_count()).max().filter(|_| missing > 0);
         let mut due: Vec<_> =
             shards.iter().filter(|shard| bytes(shard) > bytes_max || Some(shard.slots.served_count()) == widest).collect();
         due.sort_by_key(|shard| Reverse(bytes(shard)));
-        let total = listed.default_shards.len() + listed.in_state(TableState::Serving).map(|table| table.shards.len()).sum::<usize>();
+        let reserved = format!(
+            "the last {SHARDS_RESERVED} of {SHARDS_MAX} shards are kept for tables and loads: raise split.aboveSize, or use them by split.minShards"
+        );
         let too_many = format!("the cluster would have {} shards, and may have {SHARDS_MAX}: lower split.minShards", total + missing);
         let refusal = |shard: &&TableShard| {
             let is_lopsided =
@@ -121,13 +124,15 @@ impl Pass<'_> {
                 .check_splittable(shard.slots)
                 .err()
                 .or_else(|| (total + missing > SHARDS_MAX).then(|| too_many.clone()))
+                .or_else(|| (missing == 0 && total + SHARDS_RESERVED >= SHARDS_MAX).then(|| reserved.clone()))
                 .or_else(|| is_lopsided.then(|| LOPSIDED.to_owned()))
         };
         let child = ShardId::derive(self.life.incarnation.0, table.0, shards.len() as u32);
         let possible = due.iter().filter(|shard| refusal(shard).is_none());
         let splits = possible.map(|shard| Split { table, parent: shard.shard, child, slots: shard.slots, point: None }).collect();
-        if let Some((shard, why)) = due.iter().find_map(|shard| Some((shard.shard, refusal(shard)?))).filter(|_| policy.is_some()) {
-            let message = format!("shard {shard} of table {} cannot split, since {why}", self.name_of(table));
+        if let Some((shard, why)) = due.iter().find_map(|shard| Some((shard.shard, refusal(shard)?))) {
+            let size = if missing == 0 { format!(" exceeds split.aboveSize ({} MiB) and", bytes_max >> 20) } else { String::new() };
+            let message = format!("shard {shard} of table {}{size} cannot split, since {why}", self.name_of(table));
             status::problem(self.seen, &mut self.decision.status, ErrorClass::InvalidSplit, message, false);
         }
         splits
