@@ -38,6 +38,9 @@ pub struct Work {
     pub horizon_ms: u64,
     /// The due entries that it handles. Only a dry run takes less than all.
     pub share: Share,
+    /// Whether the entries of keys outside the shard's slots stay. [`Step::resume_at`] then passes entries, so the first step without this must
+    /// begin where the last such step ended.
+    pub keeps_foreign: bool,
 }
 
 /// Every `of`-th due entry, starting with number `nth`.
@@ -52,7 +55,7 @@ pub struct Share {
 impl Work {
     /// A first step, which looks at everything that is due.
     pub fn of(records_max: usize) -> Work {
-        Work { from: Bytes::new(), records_max, horizon_ms: u64::MAX, share: Share { nth: 0, of: 1 } }
+        Work { from: Bytes::new(), records_max, horizon_ms: u64::MAX, share: Share { nth: 0, of: 1 }, keeps_foreign: false }
     }
 
     /// Splits the step into dry runs that together read what it reads, so that several threads can prefetch its records.
@@ -168,12 +171,19 @@ fn find_tasks(view: &View<'_>, work: &Work, left: &mut Budget, step: &mut Step) 
         };
         // The last millisecond still counts as life. Payloads are finished one after the other, since each visit passes what was removed of one before.
         if due_ms >= now_ms || left.is_spent() || cost >= work.records_max {
+            // Going back within the millisecond could meet the same foreign entries for ever.
+            let exact = work.keeps_foreign.then(|| record::due_key(due_ms, due).min(step.resume_at.clone()));
             step.leave(due_ms, &task);
+            if let Some(exact) = exact {
+                step.resume_at = exact;
+            }
             return ControlFlow::Break(());
         }
         left.take(1, if let Task::Key(meta_key) | Task::Fields(meta_key) | Task::Side(meta_key) = &task { meta_key.len() } else { 0 });
         cost += cost_of_records(records);
-        tasks.push((due_ms, task));
+        if !matches!(due, Due::Key(meta_key) | Due::Fields(meta_key) if work.keeps_foreign && view.is_foreign(meta_key)) {
+            tasks.push((due_ms, task));
+        }
         ControlFlow::Continue(())
     });
     match (scanned, tasks.last()) {
@@ -211,4 +221,40 @@ fn run_task(view: &mut View<'_>, due_ms: u64, task: &Task, left: &mut Budget, st
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Facts, Overlay, command, slot::slot_of, testing::MapStore};
+    use strata_base::{Hlc, SlotRange};
+
+    /// Takes short steps until nothing is due. Returns the number of keys that were removed.
+    fn drain(tablet: &mut MapStore, slots: SlotRange, keeps_foreign: bool) -> usize {
+        let (mut from, mut removed) = (Bytes::new(), 0);
+        for now_ms in 9_000..9_100 {
+            let (reader, mut overlay) = (tablet.clone(), Overlay::default());
+            let mut view = View::with_facts(&reader, &mut overlay, Hlc::from_millis(now_ms), Facts { slots, ..Facts::default() });
+            let step = remove_due(&mut view, Work { from, keeps_foreign, ..Work::of(3) }).expect("a map is always readable");
+            view.finish().effects.iter().for_each(|effect| tablet.apply(effect));
+            (from, removed) = (step.resume_at, removed + step.removed);
+        }
+        removed
+    }
+
+    #[test]
+    fn own_keys_expire_while_foreign_ones_keep_their_entries() {
+        let (mut tablet, lower) = (MapStore::default(), SlotRange::split_evenly(2)[0]);
+        let lines = |n| [format!("HSET h{n} a 1 b 2"), format!("HPEXPIREAT h{n} 2000 FIELDS 1 a"), format!("SET k{n} v PXAT 3000")];
+        for (now_ms, line) in (1_000..).zip((0..20).flat_map(lines)) {
+            let (reader, mut overlay) = (tablet.clone(), Overlay::default());
+            let mut view = View::new(&reader, &mut overlay, Hlc::from_millis(now_ms));
+            let words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
+            command::parse(words).expect("it is well-formed").evaluate(&mut view);
+            view.finish().effects.iter().for_each(|effect| tablet.apply(effect));
+        }
+        let own = (0..20).filter(|n| lower.contains(slot_of(format!("k{n}").as_bytes()))).count();
+        assert_eq!(drain(&mut tablet, lower, true), own);
+        assert_eq!(drain(&mut tablet, SlotRange::ALL, false), 20 - own, "a restored parent expires the others");
+    }
 }

@@ -20,6 +20,8 @@ use strata_kv::expiry::{Work, cost_of_entry};
 pub(crate) struct Expiry {
     /// The expiry index is empty before this key, once the proposed steps are applied.
     cursor: Bytes,
+    /// Takes the place of the cursor while a split is unpublished. The entries of the child's keys stay behind it.
+    split_cursor: Bytes,
     /// Whether something may be due.
     is_active: bool,
     /// When to look again while nothing is due.
@@ -35,7 +37,7 @@ pub(crate) struct Expiry {
 impl Expiry {
     /// Starts from the beginning of the index again, because proposed steps may be lost.
     pub(super) fn rewind(&mut self) {
-        (self.cursor, self.last_index) = (Bytes::new(), 0);
+        (self.cursor, self.split_cursor, self.last_index) = (Bytes::new(), Bytes::new(), 0);
     }
 
     /// Follows a batch that is written to the tablet.
@@ -89,18 +91,22 @@ impl<T> Replica<T> {
         if !self.writes.expiry.may_step(self.applied.index) || self.writes.prefetches.is_running(Purpose::Expiry) {
             return;
         }
-        if super::trim::keeps_foreign_keys(self, cx) {
-            return self.writes.expiry.rest(cx.env.tick);
-        }
+        let keeps_foreign = super::trim::keeps_foreign_keys(self, cx);
+        let Expiry { cursor, split_cursor, .. } = &self.writes.expiry;
+        let from = if keeps_foreign && split_cursor > cursor { split_cursor.clone() } else { cursor.clone() };
         let records = self.writes.expiry.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX);
-        let work = Work { from: self.writes.expiry.cursor.clone(), horizon_ms: 0, ..Work::of(records) };
+        let work = Work { from, horizon_ms: 0, keeps_foreign, ..Work::of(records) };
         let has_more = match self.run_maintenance(cx, &Maintenance::Due(work)) {
             Some(Kept::Due(step)) => {
                 self.writes.expiry.charge(records);
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
                 self.writes.expiry.last_index = self.writes.last_place.map_or(0, |place| place.index);
-                // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
-                self.writes.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.writes.hlc.millis().to_be_bytes()));
+                if keeps_foreign {
+                    self.writes.expiry.split_cursor = step.resume_at;
+                } else {
+                    // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
+                    self.writes.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.writes.hlc.millis().to_be_bytes()));
+                }
                 step.next_due_ms.is_some_and(|due_ms| due_ms <= cx.env.now_ms)
             }
             None if self.writes.prefetches.is_running(Purpose::Expiry) => {
