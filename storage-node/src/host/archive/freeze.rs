@@ -10,6 +10,7 @@
 //! - Looks and steps of all walks share one budget of bytes a second ([`pacer`]).
 //! - When the store fails, the request is repeated, and later the batch. The walk keeps its position, and nothing else is harmed.
 //! - A walk ends with its leader's term. That may leave a segment that no shard knows, which a later walk removes.
+//! - Without tiering, walks go on to free the segments that exist.
 //! - A value that was written meanwhile stays where it is.
 //! - A cluster that was restored from another path reads that path's segments, and copies what it needs into its own ("adopts" it).
 //!   The child of a split does the same with its parent's segments.
@@ -151,7 +152,7 @@ impl Freezing {
             led.last.problem = None;
             return;
         }
-        let frozen = Some(walk.census.frozen(led.timetable.age_ms()));
+        let frozen = (!walk.only_removes()).then(|| walk.census.frozen(led.timetable.age_ms()));
         led.last = Outcome { frozen, sparse: walk.census.sparse(), problem: walk.problem };
     }
 }
@@ -212,13 +213,12 @@ impl Archiver {
         }
     }
 
-    /// None where this node has nothing to walk for, or must not change its shards.
+    /// None where this node must not change its shards.
     fn freezing_policy<T>(&self, cx: &ArchiveView<'_, T>) -> Option<Policy> {
-        let (is_restored, cold_after_ms) = (self.open.as_ref()?.first.parent.is_some(), self.settings.cold_after_ms);
+        let cold_after_ms = self.settings.cold_after_ms;
         let may_walk = self.may_write_objects() && !self.state.is_behind() && cx.node.knows_time();
         let is_nearly_full = cx.node.has_less_than(cx.node.disk.total_bytes / 100 * limits::NEARLY_FULL_PERCENT_FREE);
-        let may_borrow = is_restored || !cx.node.routes.catalog().splits.is_empty();
-        (may_walk && (may_borrow || cold_after_ms.is_some())).then_some(Policy { cold_after_ms, is_nearly_full })
+        may_walk.then_some(Policy { cold_after_ms, is_nearly_full })
     }
 
     /// Older turns use the budget first. Another turn begins only with what they leave.

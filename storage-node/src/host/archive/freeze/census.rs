@@ -31,6 +31,10 @@ impl Census {
         self.segments.iter().filter(|(_, segment)| segment.detached == Hlc::ZERO).map(|(number, segment)| (*number, segment))
     }
 
+    pub(super) fn has_attached(&self) -> bool {
+        self.attached().next().is_some()
+    }
+
     fn live_bytes(&self, number: u32) -> u64 {
         self.live.get(&number).map_or(0, |live| live.bytes)
     }

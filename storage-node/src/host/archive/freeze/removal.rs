@@ -25,6 +25,8 @@ pub(super) struct Removal {
     /// The last key that was listed.
     after: Option<String>,
     left: VecDeque<(u32, Segment)>,
+    /// The number of the last row, if only the row must stay. Its object is then treated like one without a row.
+    spent_last: Option<u32>,
     /// The segments whose rows can be forgotten.
     pub(super) removed: Vec<(u32, Segment)>,
     pub(super) is_asked: bool,
@@ -39,7 +41,8 @@ impl Removal {
         let is_removable = |segment: &Segment| !horizon.needs(segment.attached, segment.detached) && segment.detached <= *archived;
         let removable = rows.iter().rev().skip(1).filter(|(_, segment)| is_removable(segment));
         let left = removable.map(|(number, segment)| (*number, segment.clone())).collect();
-        Some(Removal { settled: *settled, is_listing: true, after: None, left, removed: Vec::new(), is_asked: false })
+        let spent_last = rows.last_key_value().filter(|(_, segment)| is_removable(segment)).map(|(number, _)| *number);
+        Some(Removal { settled: *settled, is_listing: true, after: None, left, spent_last, removed: Vec::new(), is_asked: false })
     }
 
     /// The next request; none when all is done. Only segments that this shard wrote under its own path are deleted.
@@ -66,7 +69,7 @@ impl Removal {
         match answered {
             Ok(Response::Page { objects, more }) if self.is_listing => {
                 let names = objects.iter().filter_map(|object| layout.parse(&object.key).ok());
-                self.left.extend(names.filter_map(|name| abandoned(name, rows, self.settled)));
+                self.left.extend(names.filter_map(|name| abandoned(name, rows, self.settled, self.spent_last)));
                 self.after = objects.last().filter(|_| more).map(|last| last.key.clone());
                 self.is_listing = self.after.is_some();
             }
@@ -82,12 +85,12 @@ impl Removal {
 }
 
 /// An object that will never get a row, as the row that it would have had.
-fn abandoned(name: Name, rows: &Rows, settled: u32) -> Option<(u32, Segment)> {
+fn abandoned(name: Name, rows: &Rows, settled: u32, spent_last: Option<u32>) -> Option<(u32, Segment)> {
     let Name::Segment(incarnation, shard, number, ObjectId(object)) = name else {
         return None;
     };
     let number = u32::try_from(number).ok().filter(|number| *number <= settled)?;
-    let has_row = rows.get(&number).is_some_and(|row| row.object == object);
+    let has_row = spent_last != Some(number) && rows.get(&number).is_some_and(|row| row.object == object);
     let (bytes, attached, detached, origin) = Default::default();
     (!has_row).then_some((number, Segment { incarnation: incarnation.0, shard: shard.0, object, bytes, attached, detached, origin }))
 }

@@ -6,10 +6,13 @@
 use crate::limits;
 use strata_base::ShardId;
 
+/// The age of a walk that moves no value off the volumes, and only looks after the segments that exist.
+pub(super) const NEVER_OLD: u64 = u64::MAX;
+
 /// The settings and facts of the node that decide when its shards are due.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Policy {
-    /// None where tiering is off, and walks only adopt the values of a parent.
+    /// None where tiering is off, and walks only adopt the values of a parent and free segments.
     pub(super) cold_after_ms: Option<u64>,
     pub(super) is_nearly_full: bool,
 }
@@ -49,21 +52,23 @@ impl Timetable {
         self.adopt_ms = None;
     }
 
-    fn tiering_due_ms(&self, policy: Policy) -> Option<u64> {
+    fn tiering_due_ms(&self, policy: Policy) -> u64 {
         // A disk that fills up cannot wait a day for the walk that lowers the age.
         let age_ms = if policy.is_nearly_full { self.age_ms.min(limits::COLD_AFTER_MILLIS_MIN) } else { self.age_ms };
-        policy.cold_after_ms.map(|_| (self.ended_ms + age_ms / limits::FREEZE_LOOKS).min(self.first_due_ms.unwrap_or(u64::MAX)))
+        (self.ended_ms + age_ms / limits::FREEZE_LOOKS).min(self.first_due_ms.unwrap_or(u64::MAX))
     }
 
-    fn due_ms(&self, policy: Policy) -> Option<u64> {
-        self.resume_ms.or_else(|| self.tiering_due_ms(policy).into_iter().chain(self.adopt_ms).min())
+    fn due_ms(&self, policy: Policy) -> u64 {
+        self.resume_ms.unwrap_or_else(|| self.tiering_due_ms(policy).min(self.adopt_ms.unwrap_or(u64::MAX)))
     }
 
     /// Begins a walk. Returns the age from which it moves values, or none if it only adopts. The age halves with each walk while the disk is nearly
     /// full.
     pub(super) fn begin(&mut self, policy: Policy, now_ms: u64) -> Option<u64> {
-        self.tiering_due_ms(policy).filter(|due_ms| *due_ms <= now_ms)?;
-        let wished_ms = policy.cold_after_ms?;
+        if now_ms < self.tiering_due_ms(policy) {
+            return None;
+        }
+        let Some(wished_ms) = policy.cold_after_ms else { return Some(NEVER_OLD) };
         self.age_ms = if policy.is_nearly_full { (self.age_ms / 2).max(limits::COLD_AFTER_MILLIS_MIN.min(wished_ms)) } else { wished_ms };
         Some(self.age_ms)
     }
@@ -85,7 +90,7 @@ impl Timetable {
 
 /// The shard that has been due for the longest time, if any is due.
 pub(super) fn longest_overdue<'a>(shards: impl Iterator<Item = (ShardId, &'a Timetable)>, policy: Policy, now_ms: u64) -> Option<ShardId> {
-    let due = shards.filter_map(|(shard, timetable)| Some((timetable.due_ms(policy)?, shard)));
+    let due = shards.map(|(shard, timetable)| (timetable.due_ms(policy), shard));
     due.filter(|(due_ms, _)| *due_ms <= now_ms).min().map(|(_, shard)| shard)
 }
 
@@ -117,9 +122,9 @@ mod tests {
     fn a_new_leader_walks_within_an_hour_however_long_values_stay() {
         let policy = Policy { cold_after_ms: Some(168 * HOUR_MILLIS), ..POLICY };
         let mut timetable = Timetable::new(0, policy, false);
-        assert_eq!(timetable.due_ms(policy), Some(HOUR_MILLIS));
+        assert_eq!(timetable.due_ms(policy), HOUR_MILLIS);
         timetable.finish(HOUR_MILLIS, false, false);
-        assert_eq!(timetable.due_ms(policy), Some(22 * HOUR_MILLIS));
+        assert_eq!(timetable.due_ms(policy), 22 * HOUR_MILLIS);
     }
 
     #[test]
@@ -127,7 +132,7 @@ mod tests {
         let (mut timetable, mut hours) = (Timetable::new(0, POLICY, false), Vec::new());
         for is_nearly_full in [true, true, true, true, false] {
             let policy = Policy { is_nearly_full, ..POLICY };
-            let due_ms = timetable.due_ms(policy).expect("tiering is on");
+            let due_ms = timetable.due_ms(policy);
             hours.extend(timetable.begin(policy, due_ms).map(|age_ms| age_ms / HOUR_MILLIS));
             timetable.finish(due_ms, false, false);
         }

@@ -164,3 +164,14 @@ fn a_clone_does_not_read_long_gaps() {
     let reads = copy_from_parent(&mut node, 1, 4);
     assert!(reads.len() == 4 && reads.iter().all(|bytes| *bytes < 3 << 10), "{reads:?}");
 }
+
+#[test]
+fn dead_segments_are_given_up_after_tiering_is_turned_off() {
+    let mut node = Node::new(1, Some(800));
+    node.fill(1, 3, 4 * KIB);
+    node.run_until("all is tiered", |node| has_frozen(node, 1, 3));
+    node.host.archiver_mut().0.settings.cold_after_ms = None;
+    node.fill(1, 3, 1);
+    node.run_until("a walk finds no segment in use", |node| node.frozen(1).is_none());
+    assert!(node.contents(1).segments.values().all(|segment| segment.detached.millis() > 0));
+}

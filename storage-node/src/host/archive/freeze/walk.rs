@@ -13,6 +13,7 @@ use super::{
     pacer::Pacer,
     packed::{Look, Packed, Sizes},
     removal::Removal,
+    schedule::NEVER_OLD,
     upload::{Upload, describe},
 };
 use crate::{
@@ -159,6 +160,11 @@ impl Walk {
         self.age_ms.is_none()
     }
 
+    /// Whether no value is cold or can become so. The walk then reads no key.
+    pub(super) fn only_removes(&self) -> bool {
+        self.age_ms == Some(NEVER_OLD) && !self.census.has_attached()
+    }
+
     pub(super) fn has_nothing_to_adopt(&self) -> bool {
         self.knows_segments && !self.adopts
     }
@@ -281,7 +287,13 @@ impl Walk {
         (self.census.segments, self.knows_segments) = (looked.segments, true);
         self.adopts = self.census.borrowed(incarnation, shard).next().is_some();
         Arc::make_mut(&mut self.sparse).extend(self.census.borrowed(incarnation, shard));
-        self.stage = if self.only_adopts() && !self.adopts { Stage::Over } else { Stage::Filling(Box::new(Packed::at(Bytes::new()))) };
+        self.stage = if self.only_adopts() && !self.adopts {
+            Stage::Over
+        } else if self.only_removes() {
+            Stage::Proposing { steps: VecDeque::new(), then: Then::Remove }
+        } else {
+            Stage::Filling(Box::new(Packed::at(Bytes::new())))
+        };
     }
 
     fn upload(&mut self, mut batch: Packed, context: &mut Context<'_>) -> Stage {
@@ -382,5 +394,5 @@ fn proposing(rows: &[(u32, Segment)], step: impl Fn(Arc<[(u32, Segment)]>) -> Ma
 /// Values that were not used since then are old, in milliseconds since the Unix epoch. Records note the minute of a read, so that one counts for up to a minute longer.
 fn unused_since_ms(now_ms: u64, age_ms: u64) -> u64 {
     const MINUTE_MILLIS: u64 = 60_000;
-    now_ms.saturating_sub(if age_ms >= MINUTE_MILLIS { age_ms + MINUTE_MILLIS } else { age_ms })
+    now_ms.saturating_sub(if age_ms >= MINUTE_MILLIS { age_ms.saturating_add(MINUTE_MILLIS) } else { age_ms })
 }

@@ -172,7 +172,7 @@ impl Node {
     }
 
     /// Everything that a shard has: its hot values as `old`, and its cold ones as `sparse`.
-    fn contents(&self, shard: u64) -> Found {
+    pub(super) fn contents(&self, shard: u64) -> Found {
         let (from, sparse) = (Bytes::new(), Arc::new((0..10_000).collect()));
         let (bytes_max, keys_max) = (usize::MAX, usize::MAX);
         let search = Search { from, now_ms: 0, unused_since_ms: u64::MAX, bytes_max, keys_max, number_min: 0, sparse };
