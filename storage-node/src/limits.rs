@@ -473,6 +473,15 @@ pub const FREEZE_FIRST_WALK_MILLIS_MAX: u64 = 3_600_000;
 /// Pause of a walk that has dropped its batch, in milliseconds.
 pub const FREEZE_RESUME_MILLIS: u64 = 5_000;
 
+/// How long a split waits for cold values that cannot be read, in milliseconds. Pins keep their segments afterwards.
+pub const SPLIT_PATIENCE_MILLIS: u64 = 600_000;
+
+/// How long a clone waits for cold values that are damaged or missing, in milliseconds. It cannot pin in its source's path.
+pub const CLONE_PATIENCE_MILLIS: u64 = 24 * 3_600_000;
+
+/// Maximum number of unreadable cold values that a problem names.
+pub const UNREADABLE_NAMED_MAX: usize = 5;
+
 /// Maximum number of reads from old segments that a node's walks have under way: half of [`OBJECT_REQUESTS_MAX`].
 pub const GATHER_READS_MAX: usize = 32;
 

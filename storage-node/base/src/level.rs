@@ -53,6 +53,8 @@ impl FeatureLevel {
     pub const CHANGE_STREAMS: FeatureLevel = FeatureLevel(6);
     /// No build opens the store that would not keep the durable mark of its log.
     pub const CHECKED_FILES: FeatureLevel = FeatureLevel(7);
+    /// A shard deletes no segment that the child of a split has pinned.
+    pub const SEGMENT_PINS: FeatureLevel = FeatureLevel(8);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

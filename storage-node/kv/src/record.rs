@@ -67,8 +67,8 @@ pub(crate) use keys::{
     split_expiring_key, split_position_key, split_scored_key,
 };
 pub use keys::{
-    DATABASES, Due, Keyspace, Prefix, SEGMENTS_END, database, due_key, library_key, meta_key, place, segment_key, split_due_key,
-    split_segment_key, user_key,
+    DATABASES, Due, Keyspace, Prefix, SEGMENTS_END, database, describe_key, due_key, library_key, meta_key, place, segment_key,
+    split_due_key, split_segment_key, user_key,
 };
 pub use marks::EndMarks;
 pub use packed::Packed;

@@ -136,6 +136,15 @@ pub fn database(meta_key: &[u8]) -> Option<u8> {
     meta_key.first().copied()
 }
 
+/// A key of the meta family for messages: in printable ASCII, quoted as redis-cli reads it, and cut if it is long.
+pub fn describe_key(meta_key: &[u8]) -> String {
+    const SHOWN_BYTES_MAX: usize = 200;
+    let key = user_key(meta_key).unwrap_or_default();
+    let (shown, rest) = key.split_at(key.len().min(SHOWN_BYTES_MAX));
+    let cut = if rest.is_empty() { "" } else { "..." };
+    format!("key \"{}\"{cut} in database {}", shown.escape_ascii(), database(meta_key).unwrap_or_default())
+}
+
 /// Slot and h of a key of the meta family.
 pub fn place(meta_key: &[u8]) -> Option<(u16, u32)> {
     let mut place = meta_key.get(1..PLACE_BYTES)?;

@@ -13,7 +13,7 @@
 //! - Without tiering, walks go on to free the segments that exist.
 //! - A value that was written meanwhile stays where it is.
 //! - A cluster that was restored from another path reads that path's segments, and copies what it needs into its own ("adopts" it).
-//!   The child of a split does the same with its parent's segments.
+//!   The child of a split does the same with its parent's segments. Values that cannot be read stay where they are ([`unreadable`]).
 //!
 //! This file connects the walks to the archiver. The modules below it do no I/O.
 
@@ -25,6 +25,7 @@ mod removal;
 mod schedule;
 #[cfg(test)]
 mod tests;
+mod unreadable;
 mod upload;
 mod walk;
 
@@ -49,9 +50,10 @@ use packed::Sizes;
 use schedule::{Policy, Timetable, longest_overdue};
 use std::collections::{BTreeMap, BTreeSet};
 use strata_archive::{Answered, CallId};
-use strata_base::ShardId;
+use strata_base::{FeatureLevel, ShardId};
 use strata_engine::tablet::Access;
 use strata_node_api::{Frozen, SplitWork};
+use unreadable::Unreadable;
 use walk::{Action, Context, Walk};
 
 /// The walks of a node through the shards that it leads.
@@ -89,6 +91,10 @@ struct LedShard {
     last: Outcome,
     /// The applied index and the monotonic time at which the shard was first seen to borrow no segment.
     adopted: Option<(u64, u64)>,
+    /// Whether the end of its adoption releases the source of a restore. Otherwise it ends a split.
+    holds_source: bool,
+    /// How long its adoption waits for unreadable values, in milliseconds.
+    patience_ms: u64,
 }
 
 /// The results of the last complete walk.
@@ -99,10 +105,11 @@ struct Outcome {
     sparse: (BTreeSet<u32>, u64),
     /// What it had to leave undone.
     problem: Option<String>,
+    unreadable: Unreadable,
 }
 
 impl Freezing {
-    /// Whether a walk has found that no cold value of a led shard lies under another path.
+    /// Whether a walk has found that no readable cold value of a led shard lies under another path.
     pub(super) fn has_adopted(&self, shard: ShardId) -> bool {
         self.shards.get(&shard).is_some_and(|led| led.timetable.has_adopted())
     }
@@ -149,11 +156,17 @@ impl Freezing {
         led.number_min = walk.number_min;
         // This walk only had to find out that nothing is left to adopt, and has counted nothing.
         if walk.only_adopts() && led.timetable.has_adopted() {
-            led.last.problem = None;
+            (led.last.problem, led.last.unreadable) = (None, Unreadable::default());
             return;
         }
+        // A source that does not answer may well have the values.
+        let has_failed = led.holds_source && walk.census.unreadable.has_failed;
+        led.timetable.note_stall(walk.is_stalled, has_failed, now_ms);
+        if walk.has_pinned && !has_failed && led.timetable.has_waited(led.patience_ms, now_ms) {
+            led.timetable.set_adopted();
+        }
         let frozen = (!walk.only_removes()).then(|| walk.census.frozen(led.timetable.age_ms()));
-        led.last = Outcome { frozen, sparse: walk.census.sparse(), problem: walk.problem };
+        led.last = Outcome { frozen, sparse: walk.census.sparse(), problem: walk.problem, unreadable: walk.census.unreadable };
     }
 }
 
@@ -175,6 +188,7 @@ impl Archiver {
         let archived = cx.shards.statuses().filter(|replica| !is_added || replica.is_archived_at_all());
         for (replica, term) in archived.filter_map(|replica| Some((replica, serving_term(replica, &self.compared)?))) {
             let timetable = Timetable::new(now_ms, policy, is_restored || replica.unfinished_birth(cx.node.routes.catalog()).is_some());
+            let holds_source = replica.last_split().is_none();
             let new = || LedShard {
                 term,
                 timetable,
@@ -184,6 +198,8 @@ impl Archiver {
                 workload_bytes: 0,
                 last: Outcome::default(),
                 adopted: None,
+                holds_source,
+                patience_ms: if holds_source { limits::CLONE_PATIENCE_MILLIS } else { limits::SPLIT_PATIENCE_MILLIS },
             };
             let led = freezing.shards.entry(replica.shard).or_insert_with(new);
             if led.timetable.has_adopted() {
@@ -285,6 +301,8 @@ impl Archiver {
             sizes: Sizes::of(self.settings.part_bytes, self.shares.tiering_bytes),
             horizon: &open.retaining.horizon,
             archived: replica.archived.hlc,
+            has_pins: cx.node.routes.catalog().feature_level >= FeatureLevel::SEGMENT_PINS,
+            has_waited: led.timetable.has_waited(led.patience_ms, cx.env.now.monotonic_ms),
             now_ms: cx.env.now.monotonic_ms,
             unix_ms,
             reads,
@@ -322,7 +340,7 @@ impl Archiver {
             return;
         };
         if let Some(walk) = self.freezing.walk_mut(shard) {
-            walk.on_answered(id, answered, (shard, &self.settings.layout), cx.env.now.monotonic_ms);
+            walk.on_answered(id, answered, &self.settings.layout, cx.env.now.monotonic_ms);
         }
     }
 
@@ -347,6 +365,15 @@ impl Archiver {
         let is_led = |shard: &ShardId| cx.shards.status(*shard).is_some_and(|replica| serving_term(replica, &self.compared).is_some());
         let mut shards = self.freezing.shards.iter().filter(|(shard, _)| is_led(shard));
         shards.find_map(|(_, led)| led.walk.as_ref().and_then(|walk| walk.failure.as_deref()).or(led.last.problem.as_deref()))
+    }
+
+    /// Names cold values that a walk could not read, of the first led shard that has any.
+    pub(super) fn unreadable_problem<T>(&self, cx: &ArchiveView<'_, T>) -> Option<String> {
+        self.freezing.shards.iter().find_map(|(shard, led)| {
+            let id = cx.shards.status(*shard).filter(|replica| replica.is_serving())?.descriptor.as_ref()?.table;
+            let table = cx.node.routes.catalog().table(id).map_or("default", |table| table.name.as_str());
+            led.last.unreadable.problem(table, *shard).or_else(|| led.walk.as_ref()?.census.unreadable.problem(table, *shard))
+        })
     }
 
     /// What of a led shard lay in the bucket when it was last looked through.

@@ -37,6 +37,7 @@ impl Archiver {
                 .map(|problem| format!("cannot archive: {}: {}", problem.class, problem.message)),
             self.copy_problem(),
             self.freezing_problem(cx).map(|reason| format!("cannot move cold values to the bucket: {reason}")),
+            self.unreadable_problem(cx),
             self.recovering.problem().map(|error| format!("cannot read the archived log for a forced recovery: {error}")),
             self.retention_problem().map(|reason| format!("cannot delete old objects from the bucket: {reason}")),
         ];

@@ -27,6 +27,7 @@ use strata_archive::{
 };
 use strata_kv::{
     ErrorReply,
+    record::describe_key,
     tiering::{Frame, Wanted},
 };
 use tokio::time::timeout;
@@ -100,7 +101,7 @@ impl Segments {
         }
         let mut admitted = self.admission.admit(bytes as usize).await?;
         let fetches = stream::iter(wanted).map(|wanted| self.fetch_one(wanted)).buffer_unordered(limits::FROZEN_READS_AT_ONCE);
-        let found = fetches.collect::<Vec<_>>().await.into_iter().collect::<Option<Vec<Thawed>>>().ok_or(UNAVAILABLE)?;
+        let found = fetches.collect::<Vec<_>>().await.into_iter().collect::<Result<Vec<Thawed>, ErrorReply>>()?;
         admitted.add_records(found.iter().map(|value| value.1.iter().count()).sum());
         Ok((found, admitted))
     }
@@ -125,23 +126,33 @@ impl Segments {
         shared
     }
 
-    async fn fetch_one(&self, wanted: Wanted) -> Option<Thawed> {
+    async fn fetch_one(&self, wanted: Wanted) -> Result<Thawed, ErrorReply> {
+        let mut has_store_failed = false;
         let mut jitter = fastrand::Rng::with_seed(u64::from(wanted.stub.offset));
         for tried in 0..TRIES {
             if tried > 0 {
                 let longest = limits::FROZEN_RETRY_MILLIS << (tried - 1);
                 let _pause = timeout(Duration::from_millis(jitter.u64(longest / 4..longest)), pending::<()>()).await;
             }
-            let answered = self.ask_once(request_of(&wanted, &self.place, &self.layout)?, u64::from(wanted.stub.offset)).await;
+            let answered =
+                self.ask_once(request_of(&wanted, &self.place, &self.layout).ok_or(UNAVAILABLE)?, u64::from(wanted.stub.offset)).await;
             if let Some(frame) = opened(&wanted, &answered) {
-                return Some(Arc::new((wanted, frame)));
+                return Ok(Arc::new((wanted, frame)));
             }
+            has_store_failed |= answered.as_ref().is_err_and(|error| !error.is_not_found());
             let stub = wanted.stub;
             match answered {
                 Ok(_) => tracing::warn!(segment = stub.segment, offset = stub.offset, "a value from the object store is damaged"),
                 Err(error) => tracing::warn!(segment = stub.segment, %error, "cannot read a value from the object store"),
             }
         }
-        None
+        Err(if has_store_failed { UNAVAILABLE } else { unreadable(&wanted) })
     }
+}
+
+/// What a client is told if the store answers, and does not have the value.
+fn unreadable(wanted: &Wanted) -> ErrorReply {
+    const REMEDY: &str = "nothing was changed, put its segment back, or delete or overwrite the key";
+    let key = describe_key(&wanted.meta_key);
+    ErrorReply::new(format!("COLDUNAVAILABLE the value of {key} is damaged or missing in the object store; {REMEDY}"))
 }

@@ -1,5 +1,6 @@
 //! What a walk has counted of each segment. At the end of the shard this tells which segments are unused or sparse.
 
+use super::unreadable::Unreadable;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Hlc, IncarnationId, ShardId};
 use strata_kv::tiering::{Live, Segment, Uploaded};
@@ -13,6 +14,7 @@ pub(super) struct Census {
     live: BTreeMap<u32, Live>,
     /// The values that it moved out of sparse segments, and therefore counted twice.
     moved: Live,
+    pub(super) unreadable: Unreadable,
 }
 
 impl Census {
@@ -62,6 +64,12 @@ impl Census {
     pub(super) fn borrowed(&self, incarnation: IncarnationId, shard: ShardId) -> impl Iterator<Item = u32> {
         let of_parent = self.attached().filter(move |(_, segment)| segment.incarnation == incarnation.0 && segment.shard != shard.0);
         of_parent.map(|(number, _)| number).chain(self.elsewhere())
+    }
+
+    /// The borrowed segments that still hold values, provided that the walk could read none of these values.
+    pub(super) fn stalled(&self, incarnation: IncarnationId, shard: ShardId) -> Vec<u32> {
+        let used: Vec<u32> = self.borrowed(incarnation, shard).filter(|number| self.live.contains_key(number)).collect();
+        if used.iter().all(|number| self.unreadable.keys.get(number) == Some(&self.live[number].keys)) { used } else { Vec::new() }
     }
 
     pub(super) fn frozen(&self, age_ms: u64) -> Frozen {

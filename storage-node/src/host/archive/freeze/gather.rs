@@ -5,16 +5,12 @@
 
 use super::{
     packed::{Packed, Sizes},
-    upload::Backoff,
+    upload::{Backoff, describe},
 };
 use crate::{host::shard::request_of, limits};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
-use strata_archive::{
-    Answered, Call, CallId, Place,
-    format::layout::Layout,
-    store::{ObjectError, Response},
-};
+use strata_archive::{Answered, Call, CallId, Place, format::layout::Layout, store::Response};
 use strata_kv::tiering::{Segment, Uploaded, Wanted};
 
 /// Ranged reads that are under way.
@@ -63,19 +59,12 @@ impl Span {
     }
 }
 
-/// Why an answer did not bring all values of its span.
-pub(super) enum Shortfall {
-    /// The request failed. It is repeated, unless that was its last try.
-    Failed { error: ObjectError, is_last_try: bool },
-    /// These values are damaged or gone. They keep their old stubs.
-    Damaged { segment: u32, damaged: usize, of: usize },
-}
-
 /// A batch whose remaining values are being read.
 pub(super) struct Gather {
     pub(super) batch: Packed,
     waiting: VecDeque<Span>,
-    asked: BTreeMap<CallId, Span>,
+    /// Each with the key of its object.
+    asked: BTreeMap<CallId, (Span, String)>,
     calls: u64,
     /// Maximum size of the reads of the whole node.
     read_bytes_max: u64,
@@ -108,7 +97,7 @@ impl Gather {
     }
 
     pub(super) fn reads(&self) -> Reads {
-        self.asked.values().map(Span::read).fold(Reads::default(), Reads::plus)
+        self.asked.values().map(|(span, _)| span.read()).fold(Reads::default(), Reads::plus)
     }
 
     /// The next request, if it fits beside the reads of the whole node. While a failed one waits for its next try, the others wait behind it.
@@ -120,33 +109,39 @@ impl Gather {
                 continue;
             };
             self.calls += 1;
-            self.asked.insert(CallId(self.calls), span);
+            self.asked.insert(CallId(self.calls), (span, call.request.key().to_owned()));
             return Some(Call { id: CallId(self.calls), ..call });
         }
     }
 
     /// Copies the values out of an answer, so that the gaps between them are not kept.
-    pub(super) fn on_answered(&mut self, id: CallId, answered: Answered, now_ms: u64) -> Result<(), Shortfall> {
-        let Some(mut span) = self.asked.remove(&id) else {
+    ///
+    /// An error has the reason, and whether that was the last try.
+    pub(super) fn on_answered(&mut self, id: CallId, answered: Answered, now_ms: u64) -> Result<(), (String, bool)> {
+        let Some((mut span, key)) = self.asked.remove(&id) else {
             return Ok(());
         };
-        let bytes = match answered {
-            Ok(Response::Bytes { bytes, .. }) => bytes,
+        let (bytes, reason) = match answered {
+            Ok(Response::Bytes { bytes, .. }) => (bytes, format!("{key} is damaged")),
             Err(error) if !error.is_not_found() => {
                 let is_last_try = span.backoff.fail(now_ms);
-                self.waiting.push_front(span);
-                return Err(Shortfall::Failed { error, is_last_try });
+                if !is_last_try || span.range.segment.origin.is_empty() {
+                    self.waiting.push_front(span);
+                    return Err((describe(&error), is_last_try));
+                }
+                // The source of a clone may be gone for good, which must not stop the rest of the walk.
+                self.batch.unreadable.has_failed = true;
+                (Bytes::new(), describe(&error))
             }
-            _ => Bytes::new(),
+            _ => (Bytes::new(), format!("{key} is missing")),
         };
-        let (range, of, mut damaged) = (span.range.stub, span.values.len(), 0);
         for Uploaded { meta_key, record, stub } in span.values {
-            let start = (stub.offset - range.offset) as usize;
+            let start = (stub.offset - span.range.stub.offset) as usize;
             match bytes.get(start..start + stub.bytes as usize).filter(|frame| crc32fast::hash(frame) == stub.crc32) {
                 Some(frame) => self.batch.add(meta_key, record, frame),
-                None => damaged += 1,
+                None => self.batch.unreadable.add(stub.segment, &meta_key, &reason),
             }
         }
-        if damaged > 0 { Err(Shortfall::Damaged { segment: range.segment, damaged, of }) } else { Ok(()) }
+        Ok(())
     }
 }

@@ -1,5 +1,6 @@
 //! A batch: the values that go into one segment. Short looks fill it on a thread of their own, so that the event loop copies none of them.
 
+use super::unreadable::Unreadable;
 use crate::{bridge::ViewReader, limits};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -66,6 +67,7 @@ pub struct Packed {
     pub(super) next: Option<Bytes>,
     /// The cold values that were passed, by segment.
     pub(super) live: BTreeMap<u32, Live>,
+    pub(super) unreadable: Unreadable,
     pub(super) last_look: Looked,
 }
 

@@ -1,7 +1,11 @@
 //! The end of a walk: segments that no restorable moment needs leave the bucket, and so do uploads that never got a row.
 
-use super::{upload::describe, walk::Context};
-use std::collections::{BTreeMap, VecDeque};
+use super::{
+    unreadable::{pin_of, pinned_by},
+    upload::describe,
+    walk::Context,
+};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_archive::{
     Answered,
     format::layout::{Layout, Name, ObjectId},
@@ -27,6 +31,8 @@ pub(super) struct Removal {
     left: VecDeque<(u32, Segment)>,
     /// The number of the last row, if only the row must stay. Its object is then treated like one without a row.
     spent_last: Option<u32>,
+    /// The numbers of the segments that other shards have pinned. Nothing with such a number is deleted.
+    pinned: BTreeSet<u32>,
     /// The segments whose rows can be forgotten.
     pub(super) removed: Vec<(u32, Segment)>,
     pub(super) is_asked: bool,
@@ -42,10 +48,19 @@ impl Removal {
         let removable = rows.iter().rev().skip(1).filter(|(_, segment)| is_removable(segment));
         let left = removable.map(|(number, segment)| (*number, segment.clone())).collect();
         let spent_last = rows.last_key_value().filter(|(_, segment)| is_removable(segment)).map(|(number, _)| *number);
-        Some(Removal { settled: *settled, is_listing: true, after: None, left, spent_last, removed: Vec::new(), is_asked: false })
+        Some(Removal {
+            settled: *settled,
+            is_listing: true,
+            after: None,
+            left,
+            spent_last,
+            pinned: BTreeSet::new(),
+            removed: Vec::new(),
+            is_asked: false,
+        })
     }
 
-    /// The next request; none when all is done. Only segments that this shard wrote under its own path are deleted.
+    /// The next request; none when all is done. Only segments and pins that this shard wrote under its own path are deleted.
     pub(super) fn next_request(&mut self, context: &Context<'_>) -> Option<Request> {
         let Context { layout, incarnation, shard, .. } = *context;
         self.is_asked = true;
@@ -54,8 +69,9 @@ impl Removal {
         }
         while let Some((number, segment)) = self.left.front() {
             let is_own = segment.shard == shard.0 || planted(Mistake::SharedSegmentDeleted);
-            if is_own && segment.incarnation == incarnation.0 && segment.origin.is_empty() {
+            if (is_own || context.has_pins) && segment.incarnation == incarnation.0 && segment.origin.is_empty() {
                 let name = Name::Segment(incarnation, ShardId(segment.shard), (*number).into(), ObjectId(segment.object));
+                let name = if is_own { name } else { pin_of(*number, segment, shard) };
                 return Some(Request::Delete { key: layout.key(name) });
             }
             self.removed.extend(self.left.pop_front());
@@ -69,13 +85,16 @@ impl Removal {
         match answered {
             Ok(Response::Page { objects, more }) if self.is_listing => {
                 let names = objects.iter().filter_map(|object| layout.parse(&object.key).ok());
+                self.pinned.extend(names.clone().filter_map(|name| pinned_by(name, rows)));
                 self.left.extend(names.filter_map(|name| abandoned(name, rows, self.settled, self.spent_last)));
+                self.left.retain(|(number, _)| !self.pinned.contains(number));
                 self.after = objects.last().filter(|_| more).map(|last| last.key.clone());
                 self.is_listing = self.after.is_some();
             }
-            _ if self.is_listing => self.is_listing = false,
-            Err(error) if !error.is_not_found() => {
-                self.left.clear();
+            // Without the whole listing, any segment may have a pin.
+            Ok(_) if self.is_listing => (self.is_listing, self.left) = (false, VecDeque::new()),
+            Err(error) if self.is_listing || !error.is_not_found() => {
+                (self.is_listing, self.left) = (false, VecDeque::new());
                 return Err(format!("cannot remove old segments: {}", describe(&error)));
             }
             _ => self.removed.extend(self.left.pop_front()),

@@ -30,6 +30,8 @@ pub(super) struct Timetable {
     adopt_ms: Option<u64>,
     /// When the unfinished walk is due for its next turn.
     resume_ms: Option<u64>,
+    /// Since when all walks were stalled for the same reason, and whether that is a failing store.
+    stalled: Option<(u64, bool)>,
 }
 
 impl Timetable {
@@ -37,7 +39,7 @@ impl Timetable {
     pub(super) fn new(now_ms: u64, policy: Policy, is_restored: bool) -> Timetable {
         let age_ms = policy.cold_after_ms.unwrap_or(limits::ADOPTED_IN_MILLIS);
         let first_due_ms = Some(now_ms + limits::FREEZE_FIRST_WALK_MILLIS_MAX);
-        Timetable { ended_ms: now_ms, first_due_ms, age_ms, adopt_ms: is_restored.then_some(now_ms), resume_ms: None }
+        Timetable { ended_ms: now_ms, first_due_ms, age_ms, adopt_ms: is_restored.then_some(now_ms), resume_ms: None, stalled: None }
     }
 
     pub(super) fn age_ms(&self) -> u64 {
@@ -50,6 +52,20 @@ impl Timetable {
 
     pub(super) fn set_adopted(&mut self) {
         self.adopt_ms = None;
+    }
+
+    /// Whether the adoption has been stalled for this long.
+    pub(super) fn has_waited(&self, patience_ms: u64, now_ms: u64) -> bool {
+        !self.has_adopted() && self.stalled.is_some_and(|(since_ms, _)| since_ms + patience_ms <= now_ms)
+    }
+
+    /// After [`Timetable::finish`]. The pauses between stalled walks double. Any progress begins the wait anew: a copy of the bucket may be under way.
+    pub(super) fn note_stall(&mut self, is_stalled: bool, has_failed: bool, now_ms: u64) {
+        let before = self.stalled.filter(|(_, had_failed)| *had_failed == has_failed);
+        self.stalled = is_stalled.then_some(before.unwrap_or((now_ms, has_failed)));
+        if let (Some((since_ms, _)), Some(adopt_ms)) = (self.stalled, &mut self.adopt_ms) {
+            *adopt_ms = now_ms + (now_ms - since_ms).clamp(limits::FREEZE_RESUME_MILLIS, limits::FREEZE_FIRST_WALK_MILLIS_MAX);
+        }
     }
 
     fn tiering_due_ms(&self, policy: Policy) -> u64 {
@@ -82,7 +98,7 @@ impl Timetable {
         if !only_adopted {
             (self.ended_ms, self.first_due_ms) = (now_ms, None);
         }
-        // Walks follow each other until one finds nothing to adopt. Values that could not be read are not tried again at once.
+        // Walks follow each other until one finds nothing to adopt. One that has failed is not repeated at once.
         let pause_ms = if has_problem { self.age_ms / limits::FREEZE_LOOKS } else { 0 };
         self.adopt_ms = self.adopt_ms.map(|_| now_ms + pause_ms);
     }

@@ -1,5 +1,6 @@
 //! Walks of a whole host: their order, their pace, and their requests.
 
+mod damage;
 mod node;
 
 use node::{Node, TICK_MILLIS, ranged_bytes};

@@ -2,19 +2,20 @@
 //!
 //! ```text
 //! Filling ◄─► Looking        Filling ─► Gathering ─► Uploading ─► Proposing stubs ─► Filling, in the next turn
-//!                                                                 └─ the end of the shard ─► Proposing detaches ─► Removing ─► Proposing ─► Over
+//!                                                                 └─ the end ─► Proposing detaches ─► Pinning ─► Removing ─► Proposing ─► Over
 //! ```
 //!
 //! The position and the census change only when a batch is in the bucket. A batch that is given up is therefore simply filled again.
 
 use super::{
     census::Census,
-    gather::{Gather, Reads, Shortfall},
+    gather::{Gather, Reads},
     pacer::Pacer,
     packed::{Look, Packed, Sizes},
     removal::Removal,
     schedule::NEVER_OLD,
-    upload::{Upload, describe},
+    unreadable::pin_of,
+    upload::Upload,
 };
 use crate::{
     host::shard::{Kept, Maintenance},
@@ -28,7 +29,10 @@ use std::{
 };
 use strata_archive::{
     Answered, Call, CallId, Place,
-    format::layout::{Layout, Name, ObjectId},
+    format::{
+        layout::{Layout, Name, ObjectId},
+        segment::SegmentWriter,
+    },
     retention::Horizon,
     store::Request,
 };
@@ -48,6 +52,10 @@ pub(super) struct Context<'a> {
     pub(super) horizon: &'a Horizon,
     /// How far the shard's log is archived.
     pub(super) archived: Hlc,
+    /// Whether the feature level has pins.
+    pub(super) has_pins: bool,
+    /// Whether the shard has been stalled for long enough to go on without its unreadable values.
+    pub(super) has_waited: bool,
     /// The monotonic clock.
     pub(super) now_ms: u64,
     /// The time of the cluster.
@@ -100,6 +108,8 @@ enum Stage {
         steps: VecDeque<Maintenance>,
         then: Then,
     },
+    /// The pins that are not stored yet, the next one last.
+    Pinning(Vec<Upload>),
     Removing(Removal),
     Failed,
     Over,
@@ -110,6 +120,7 @@ enum Stage {
 enum Then {
     NextBatch,
     Detach,
+    Pin,
     Remove,
     Finish,
 }
@@ -136,6 +147,10 @@ pub(super) struct Walk {
     pub(super) failure: Option<String>,
     /// What the walk has left undone.
     pub(super) problem: Option<String>,
+    /// Whether values are left to adopt, and none of them could be read.
+    pub(super) is_stalled: bool,
+    /// Whether the shard has waited for those, and has pinned the ones in its own path.
+    pub(super) has_pinned: bool,
 }
 
 impl Walk {
@@ -153,6 +168,8 @@ impl Walk {
             number_min,
             failure: None,
             problem: None,
+            is_stalled: false,
+            has_pinned: false,
         }
     }
 
@@ -180,7 +197,7 @@ impl Walk {
             // A look copies what it has found into the batch.
             Stage::Looking { paid_bytes, batch_bytes, .. } => batch_bytes + 2 * paid_bytes,
             Stage::Gathering(gather) => gather.memory_bytes(),
-            Stage::Proposing { .. } | Stage::Removing(_) | Stage::Failed | Stage::Over => 0,
+            Stage::Proposing { .. } | Stage::Pinning(_) | Stage::Removing(_) | Stage::Failed | Stage::Over => 0,
         }
     }
 
@@ -221,7 +238,8 @@ impl Walk {
                 }
                 Stage::Proposing { steps, then } if steps.is_empty() => match *then {
                     Then::NextBatch => return Some(self.end_turn(Action::Yield)),
-                    Then::Detach => proposing(&self.census.unneeded(), Maintenance::Detach, Then::Remove),
+                    Then::Detach => proposing(&self.census.unneeded(), Maintenance::Detach, Then::Pin),
+                    Then::Pin => self.pin(context),
                     Then::Remove => Removal::new(&self.census.segments, context).map_or(Stage::Over, Stage::Removing),
                     Then::Finish => Stage::Over,
                 },
@@ -232,6 +250,13 @@ impl Walk {
                     let may_propose = context.pacer.has_budget() && !std::mem::replace(&mut self.is_stepping, true);
                     return steps.front().filter(|_| may_propose).cloned().map(Action::Propose);
                 }
+                Stage::Pinning(pins) => {
+                    if let Some(pin) = pins.last_mut() {
+                        return pin.next_request(context.now_ms).map(|request| context.call(request));
+                    }
+                    self.has_pinned = true;
+                    before_removal()
+                }
                 Stage::Removing(removal) => match removal.next_request(context) {
                     Some(request) => return Some(context.call(request)),
                     None => proposing(&removal.removed, Maintenance::Forget, Then::Finish),
@@ -240,6 +265,16 @@ impl Walk {
                 Stage::Over => return Some(Action::Finish),
             };
         }
+    }
+
+    /// Pins the parent's segments, if the shard is to go on without their values.
+    fn pin(&mut self, context: &Context<'_>) -> Stage {
+        let stalled = self.census.stalled(context.incarnation, context.shard);
+        self.is_stalled = !stalled.is_empty();
+        let rows = stalled.iter().map(|number| (*number, &self.census.segments[number])).filter(|(_, row)| row.origin.is_empty());
+        let keys = rows.map(|(number, row)| context.layout.key(pin_of(number, row, context.shard)));
+        let pins: Vec<Upload> = keys.map(|key| Upload::new(key, SegmentWriter::default().finish())).collect();
+        if self.is_stalled && context.has_waited && (context.has_pins || pins.is_empty()) { Stage::Pinning(pins) } else { before_removal() }
     }
 
     /// The next turn begins with an empty batch.
@@ -290,7 +325,7 @@ impl Walk {
         self.stage = if self.only_adopts() && !self.adopts {
             Stage::Over
         } else if self.only_removes() {
-            Stage::Proposing { steps: VecDeque::new(), then: Then::Remove }
+            before_removal()
         } else {
             Stage::Filling(Box::new(Packed::at(Bytes::new())))
         };
@@ -312,6 +347,7 @@ impl Walk {
         if batch.next.is_none() || !planted(Mistake::SegmentDetachedInUse) {
             self.census.add_passed(batch.live);
         }
+        self.census.unreadable.merge(batch.unreadable);
         self.failure = None;
         let then = if batch.next.is_some() { Then::NextBatch } else { Then::Detach };
         self.position = batch.next.unwrap_or_default();
@@ -325,16 +361,20 @@ impl Walk {
         }
     }
 
-    pub(super) fn on_answered(&mut self, id: CallId, answered: Answered, (shard, layout): (ShardId, &Layout), now_ms: u64) {
+    pub(super) fn on_answered(&mut self, id: CallId, answered: Answered, layout: &Layout, now_ms: u64) {
         match &mut self.stage {
-            Stage::Gathering(gather) => match gather.on_answered(id, answered, now_ms) {
-                Ok(()) => {}
-                Err(Shortfall::Failed { error, is_last_try }) => self.fail(describe(&error), is_last_try),
-                Err(Shortfall::Damaged { segment, damaged, of }) => {
-                    self.problem =
-                        Some(format!("{damaged} of {of} values in segment {segment} of {shard} are damaged or gone from the bucket"));
+            Stage::Gathering(gather) => {
+                if let Err((reason, is_last_try)) = gather.on_answered(id, answered, now_ms) {
+                    self.fail(reason, is_last_try);
                 }
-            },
+            }
+            Stage::Pinning(pins) => {
+                let result = pins.last_mut().map(|pin| pin.on_answered(answered, now_ms));
+                pins.pop_if(|pin| pin.is_done());
+                if let Some(Err((reason, true))) = result {
+                    (self.problem, self.stage) = (Some(format!("cannot pin a segment: {reason}")), Stage::Over);
+                }
+            }
             Stage::Uploading { upload, .. } => {
                 if let Err((reason, is_last_try)) = upload.on_answered(answered, now_ms) {
                     self.fail(reason, is_last_try);
@@ -385,6 +425,10 @@ fn steps(number: u32, segment: &Segment, mut values: Vec<Uploaded>, sizes: Sizes
     }
     steps.push_back(freeze(step));
     steps
+}
+
+fn before_removal() -> Stage {
+    Stage::Proposing { steps: VecDeque::new(), then: Then::Remove }
 }
 
 fn proposing(rows: &[(u32, Segment)], step: impl Fn(Arc<[(u32, Segment)]>) -> Maintenance, then: Then) -> Stage {

@@ -30,7 +30,7 @@ pub(super) fn unknown(reason: &str) -> Reply {
 /// Whether a reply says that no shard has answered the command.
 pub(super) fn is_overdue(reply: &Reply) -> bool {
     let Reply::Error(error) = reply else { return false };
-    *error == cold_values::UNAVAILABLE
+    error.text().starts_with("COLDUNAVAILABLE ")
         || ["UNKNOWN ", "CLUSTERDOWN ", "the command was not executed"].into_iter().any(|words| error.text().contains(words))
 }
 

@@ -63,15 +63,15 @@ pub(super) struct Node {
     pub(super) reserved_bytes_max: u64,
     /// How often the keys of a shard were read from the first one on.
     starts: Arc<AtomicUsize>,
-    bucket: MemoryObjects,
+    pub(super) bucket: MemoryObjects,
     asked: Vec<Call>,
 }
 
-fn place() -> Place {
+pub(super) fn place() -> Place {
     Place { store: "store".to_owned(), bucket: "bucket".to_owned() }
 }
 
-fn layout() -> Layout {
+pub(super) fn layout() -> Layout {
     Layout::new("shop").expect("it is a path")
 }
 
