@@ -129,13 +129,24 @@ fn check(seen: &Observation, life: &Life, view: &View, named: &BTreeSet<StoreId>
         let (level, needed) = (catalog.feature_level, FeatureLevel::FORCED_RECOVERY);
         return Err(format!("the cluster is at feature level {level}, and a forced recovery needs {needed}: restore the cluster"));
     }
+    let has_split = |(.., best): Held<'_>| catalog.is_recoverable_parent(best.shard, best.slots);
     if !tables::are_all_slots_reported(seen, life)
-        || !broken.iter().all(|shard| best_of(&replicas(seen, life, shard.shard)).is_some_and(|(.., best)| is_current(catalog, best)))
+        || !broken
+            .iter()
+            .all(|shard| best_of(&replicas(seen, life, shard.shard)).is_some_and(|best| is_current(catalog, best.2) || has_split(best)))
     {
         return Err("some shards have no usable survivor: bring one of their nodes back, or restore the cluster".to_owned());
     }
     match catalog.ordered_split().filter(|split| broken.iter().any(|shard| split.involves(shard.shard))) {
-        Some(split) => Err(format!("shard {} lost its quorum in the middle of a split: restore the cluster", split.parent)),
+        // A survivor from before the split would make the child again, whose first history may be in the bucket.
+        Some(split)
+            if best_of(&replicas(seen, life, split.parent)).is_some_and(has_split) && !replicas(seen, life, split.child).is_empty() =>
+        {
+            Ok(())
+        }
+        Some(split) => {
+            Err(format!("shard {} lost its quorum in the middle of a split: bring a node back, or restore the cluster", split.parent))
+        }
         None => Ok(()),
     }
 }

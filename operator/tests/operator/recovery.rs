@@ -1,9 +1,9 @@
 //! When `spec.repair.lostStores` bans stores, which nothing takes back.
 
 use crate::{jobs::serving, tables::pass};
-use strata_base::FeatureLevel;
+use strata_base::{FeatureLevel, ShardId};
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_node_api::{OrderKind, Report, ShardRole};
+use strata_node_api::{OrderKind, Report, ShardReport, ShardRole, Split, TableShard};
 use strata_operator::{decide::decide, decision::Act};
 
 /// The last pods are silent, and the stores of the last pods are named. Returns the number of bans ordered, and the refusal.
@@ -53,4 +53,24 @@ fn a_banned_claim_goes_though_shards_name_it_and_the_next_one_is_left_alone() {
         seen.claims.get_mut(&format!("data-{pod}")).expect("it has one").created = Some(created);
         assert_eq!(decide(&seen).acts.iter().any(|act| matches!(act, Act::Release { .. })), is_released);
     }
+}
+
+/// Orders a split of the second shard, which the survivor may have applied.
+fn split(report: &mut Report, level: u32, is_applied: bool) {
+    let (parent, child) = (report.shards[1].clone(), ShardId(99));
+    let catalog = &mut report.tables.get_or_insert_default().catalog;
+    catalog.feature_level = FeatureLevel(level);
+    catalog.default_shards = report.shards.iter().map(|held| TableShard::serving(held.shard, held.slots)).collect();
+    catalog.splits = vec![Split { table: parent.table, parent: parent.shard, child, slots: parent.slots, point: None }];
+    if let Some((lower, upper)) = parent.slots.halves().filter(|_| is_applied) {
+        report.shards[1].slots = lower;
+        report.shards.push(ShardReport { shard: child, slots: upper, ..parent });
+    }
+}
+
+#[test]
+fn both_halves_of_an_unpublished_split_can_be_recovered() {
+    assert_eq!(outcome(2, 2, |report| split(report, 8, true)), (1, String::new()));
+    assert_eq!(outcome(2, 2, |report| split(report, 7, true)).0, 0, "an older node would not fork the child's archive");
+    assert!(outcome(2, 2, |report| split(report, 8, false)).1.contains("middle of a split"));
 }

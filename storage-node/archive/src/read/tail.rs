@@ -8,6 +8,9 @@
 //! It bisects the log objects of each life by time, as a restore does, so its cost follows the length of the tail and not the age of the archive.
 //! [`Fetch::of_log`](crate::restore::fetch::Fetch::of_log) then reads the entries in bounded memory.
 
+#[cfg(test)]
+mod child_tests;
+
 use super::{
     lineage::{self, Stretch},
     survey::{IncarnationSurvey, Limit, Source, read_lineage},
@@ -43,6 +46,9 @@ pub struct TailRequest {
     pub forks: Vec<Fork>,
 }
 
+/// Changes the reader's copy of the newest cluster document. [`Tail::cluster`] stays as it is in the bucket.
+pub type Amendment = Box<dyn FnOnce(&mut ClusterDocument) + Send>;
+
 /// A number and the bytes of its document.
 pub type Numbered = (u64, Bytes);
 
@@ -71,7 +77,12 @@ pub struct TailReader(Task<Tail>);
 impl TailReader {
     /// Begins with the first step.
     pub fn new(at: ParentReference, requests: Vec<TailRequest>) -> TailReader {
-        TailReader(Task::new(|client| async move { read(&client, at, &requests).await.unwrap_or_default() }))
+        TailReader::amending(Box::new(|_| {}), at, requests)
+    }
+
+    /// Also reads shards that only the amended document names.
+    pub fn amending(amend: Amendment, at: ParentReference, requests: Vec<TailRequest>) -> TailReader {
+        TailReader(Task::new(|client| async move { read(&client, amend, at, &requests).await.unwrap_or_default() }))
     }
 
     /// What keeps it from going on, while the store fails.
@@ -90,8 +101,9 @@ impl TailReader {
     }
 }
 
-async fn read(client: &Client, at: ParentReference, requests: &[TailRequest]) -> Option<Tail> {
-    let (survey, source) = (read_lineage(client, at.place.clone(), at.path.clone()).await, Source::new(client, at.clone()));
+async fn read(client: &Client, amend: Amendment, at: ParentReference, requests: &[TailRequest]) -> Option<Tail> {
+    let (mut survey, source) = (read_lineage(client, at.place.clone(), at.path.clone()).await, Source::new(client, at.clone()));
+    amend(survey.incarnations.get_mut(&at)?.clusters.values_mut().next_back()?);
     let mut found = survey.incarnations.get(&at)?.clone();
     let named: Vec<_> =
         requests.iter().filter_map(|request| Some((request, lineage::stretches(&survey, &at, request.shard).pop()?))).collect();

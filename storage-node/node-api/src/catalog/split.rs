@@ -68,6 +68,12 @@ impl Catalog {
         self.splits.iter().find(|split| split.point.is_none())
     }
 
+    /// Whether a replica with these slots has applied the ordered split of its shard, and can be recovered before that is published.
+    pub fn is_recoverable_parent(&self, shard: ShardId, slots: SlotRange) -> bool {
+        let halves = self.ordered_split().filter(|split| split.parent == shard).and_then(|split| split.slots.halves());
+        self.feature_level >= FeatureLevel::RECOVERY_IN_SPLITS && halves.is_some_and(|(lower, _)| lower == slots)
+    }
+
     /// The unfinished split that makes this shard.
     pub fn split_into(&self, child: ShardId) -> Option<&Split> {
         self.splits.iter().find(|split| split.child == child)

@@ -4,10 +4,11 @@
 //! child's keys as they were at the split. So nothing after the split counts as archived before that.
 
 use super::{ArchiveContext, ArchiveView, Archiver};
-use crate::host::shard::ReplicaStatus;
+use crate::{descriptor::fork_of, host::shard::ReplicaStatus};
 use strata_archive::{
     Cut,
     format::documents::{ClusterDocument, ShardDocument, SplitFrom},
+    read::tail::Amendment,
 };
 use strata_base::{Epoch, ShardId};
 use strata_node_api::{Catalog, Split, SplitPoint, SplitWork};
@@ -16,7 +17,7 @@ use strata_node_api::{Catalog, Split, SplitPoint, SplitWork};
 pub(super) fn describe(document: &mut ClusterDocument, catalog: &Catalog) {
     for split in &catalog.splits {
         if document.shard(split.child).is_none() {
-            add_child(document, split);
+            add_child(document, split, catalog);
         }
     }
     for ShardDocument { shard, split_from, .. } in &mut document.shards {
@@ -24,7 +25,7 @@ pub(super) fn describe(document: &mut ClusterDocument, catalog: &Catalog) {
     }
 }
 
-fn add_child(document: &mut ClusterDocument, split: &Split) {
+fn add_child(document: &mut ClusterDocument, split: &Split, catalog: &Catalog) {
     let (Some(SplitPoint { index, term, hlc }), Some((lower, upper))) = (split.point, split.slots.halves()) else { return };
     let Some(parent) = document.shards.iter_mut().find(|shard| shard.shard == split.parent) else { return };
     parent.slots = lower;
@@ -34,13 +35,22 @@ fn add_child(document: &mut ClusterDocument, split: &Split) {
         slots: upper,
         epoch: Epoch(1),
         members: parent.members.clone(),
-        forks: Vec::new(),
+        forks: catalog.recoveries.iter().filter(|recovery| recovery.shard == split.child).filter_map(fork_of).collect(),
         origin: None,
         start: Cut { fork_epoch: parent.fork_epoch_of(index), index, term, hlc },
         split_from: Some(SplitFrom { shard: split.parent, is_finished: false }),
     };
     document.shards.push(child);
     document.shards.sort_by_key(|shard| shard.shard);
+}
+
+/// Makes a document say what it will once the ordered split is published. The child has uploaded since its birth, so its forced recovery must
+/// read and fork its archive like any other.
+pub(super) fn anticipate<T>(cx: &ArchiveContext<'_, T>) -> Amendment {
+    let catalog = cx.node.routes.catalog();
+    let birth = catalog.ordered_split().and_then(|split| cx.shards.status(split.child)?.last_split());
+    let published = birth.and_then(|birth| catalog.with_split_published(birth.child, birth.point));
+    Box::new(move |document: &mut ClusterDocument| published.iter().for_each(|catalog| describe(document, catalog)))
 }
 
 impl Archiver {

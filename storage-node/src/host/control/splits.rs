@@ -35,6 +35,11 @@ impl Control {
     /// With the gossip: tells the leader of the first shard once the bucket can restore the child.
     pub(super) fn tell_split_made<T>(&mut self, cx: &mut ControlContext<'_, T>) {
         let is_restorable = |(half, child, point): &(&ReplicaStatus, ShardId, SplitPoint)| {
+            // The document that names the child must know in which history of the parent it begins.
+            let halves = cx.shards.statuses().filter(|other| other.last_split().is_some_and(|last| last.child == *child));
+            if halves.flat_map(ReplicaStatus::recoveries).any(|recovery| !self.state.routes.catalog().recoveries.contains(recovery)) {
+                return false;
+            }
             if half.shard == *child {
                 return !cx.has_archiver() || cx.archive.checkpointed_child == Some(*child);
             }

@@ -3,7 +3,7 @@
 use crate::{
     descriptor::fork_of,
     host::{
-        archive::{ArchiveContext, Archiver, object_calls::Requester},
+        archive::{ArchiveContext, Archiver, object_calls::Requester, split::anticipate},
         mail::message::Task,
         shard::{ArchiveEnd, ReplicaStatus},
     },
@@ -109,7 +109,8 @@ impl Archiver {
         };
         let shards = std::mem::take(&mut self.recovering.waiting);
         let at = ParentReference { place: self.settings.place.clone(), path: self.settings.layout.clone(), incarnation };
-        let reader = TailReader::new(at, shards.iter().filter_map(|shard| cx.shards.status(*shard)).map(request).collect());
+        let reader =
+            TailReader::amending(anticipate(cx), at, shards.iter().filter_map(|shard| cx.shards.status(*shard)).map(request).collect());
         let shards = shards.into_iter().map(|shard| (shard, None)).collect();
         self.recovering.round = Some(Round { attempt: self.next_attempt(), shards, reader, fetch: None });
     }

@@ -147,8 +147,8 @@ fn recovery_entry<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, end: Option<
             "the bucket reaches entry {archived}, and its log does not connect to entry {own} of the survivor: restore the cluster"
         ));
     }
-    let has_other_slots =
-        catalog.serving_shards(descriptor.table).iter().any(|listed| listed.shard == replica.shard && listed.slots != descriptor.slots);
+    let has_other_slots = !catalog.is_recoverable_parent(replica.shard, descriptor.slots)
+        && catalog.serving_shards(descriptor.table).iter().any(|listed| listed.shard == replica.shard && listed.slots != descriptor.slots);
     if has_other_slots || catalog.recoveries.iter().any(|earlier| earlier.shard == replica.shard && earlier.shard_epoch > descriptor.epoch)
     {
         return Err("the survivor has missed a split or an earlier recovery of its shard: restore the cluster".to_owned());
