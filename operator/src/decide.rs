@@ -36,6 +36,7 @@ mod readiness;
 mod recovery;
 mod repair;
 mod restore;
+mod restore_plan;
 mod retention;
 mod roles;
 mod routine;
@@ -70,7 +71,7 @@ use crate::{
     view,
 };
 use epoch::{NotYet, hold_epoch};
-use repair::{machines, quarantine, total_loss};
+use repair::{machines, quarantine, total_loss, unfinished};
 use std::time::Duration;
 use strata_base::{
     Epoch,
@@ -117,18 +118,18 @@ pub fn decide(seen: &Observation) -> Decision {
             );
             status::problem(seen, &mut decision.status, ErrorClass::Internal, message, false);
         }
-        Ok(None) => begin::begin(seen, &mut decision),
+        Ok(None) => begin::without_state(seen, &mut decision),
         Ok(Some(state)) if begin::is_over(seen, state) => begin::begin(seen, &mut decision),
         // The status is written next, which a KVCluster that was deleted meanwhile does not take.
-        Ok(Some(state)) if !is_confirmed(seen, state) => decision.look_again = Duration::ZERO,
+        Ok(Some(state)) if !is_confirmed(seen, state) => begin::confirm(seen, state, &mut decision),
         Ok(Some(state)) if state.epoch_holder != seen.identity || state.epoch < seen.highest_epoch() => {
             hold_epoch(seen, state.clone(), &mut decision);
         }
         Ok(Some(state)) => {
             decision.acts.extend(bans);
-            if !total_loss::resolve(seen, &Life::of(state), Epoch(state.epoch), &mut decision) {
-                is_safe = go_on(seen, state, &mut decision);
-            }
+            let is_abandoned = unfinished::abandon(seen, &mut decision);
+            let is_lost = is_abandoned || total_loss::resolve(seen, &Life::of(state), Epoch(state.epoch), &mut decision);
+            is_safe = !is_lost && go_on(seen, state, &mut decision);
         }
     }
     if !decision.look_again.is_zero() {
@@ -223,6 +224,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) -> 
     integrity::tell(seen, life, &mut decision.status);
     spread::tell(seen, &view, &mut decision.status);
     status::of_shards(&view, &policy, seen, life, archive::is_open(seen, life, parts.as_ref()), &mut decision.status);
+    unfinished::hand_over(seen, epoch, decision);
     recovery::go_on(seen, life, &view, decision);
     source::tell(seen, state, &mut decision.status);
     tables::go_on(seen, life, &view, decision);
@@ -306,9 +308,11 @@ pub fn question(seen: &Observation) -> Option<crate::bucket::Question> {
         _ if conflicts::stop_all(seen) => None,
         Err(_) => None,
         Ok(Some(state)) if !begin::is_over(seen, state) => {
-            total_loss::question(seen, &Life::of(state)).or_else(|| archive::question(seen, state)).or_else(|| tables::question(seen))
+            let repair = unfinished::question(seen).or_else(|| total_loss::question(seen, &Life::of(state)));
+            repair.or_else(|| archive::question(seen, state)).or_else(|| tables::question(seen))
         }
-        Ok(_) => begin::question(seen),
+        Ok(Some(_)) => begin::question(seen),
+        Ok(None) => restore_plan::question(seen).or_else(|| unfinished::question(seen)).or_else(|| begin::question(seen)),
     }
 }
 

@@ -64,6 +64,9 @@ pub const RETRY_LAST: Duration = Duration::from_secs(30);
 /// For how long a node may be silent, in seconds, until the status says so: one that starts again takes less.
 pub const SILENT_SECONDS_MAX: i64 = 10;
 
+/// For how long a restore waits for a silent node that no majority needs, in seconds. A node that is back by then uses the files it has fetched.
+pub const RESTORE_SILENCE_SECONDS_MAX: i64 = 60;
+
 /// For how long a replica may be behind, in milliseconds, until the status says so: one whose node starts again takes less.
 pub const BEHIND_MILLIS_MAX: u64 = 10_000;
 

@@ -10,7 +10,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::core::DynamicObject;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::StoreId;
-use strata_crds::{ErrorClass, KVBackup, KVCluster, KVLoad, KVObjectStoreSpec, KVRestore, MemberStatus, Size};
+use strata_crds::{ClusterPhase, ErrorClass, KVBackup, KVCluster, KVLoad, KVObjectStoreSpec, KVRestore, MemberStatus, Size};
 use strata_node_api::{NodeState, Report};
 
 pub use crate::certificates::{AuthorityFact, NodeCertificateFact, SecretsFact};
@@ -195,6 +195,12 @@ impl Observation {
     /// What orders follow from, where it is known.
     pub fn state(&self) -> Option<&OperatorState> {
         self.state.as_ref().ok()?.as_ref()
+    }
+
+    /// The phase of a cluster whose incarnation was decided, and has not run yet.
+    pub fn starting_phase(&self) -> Option<ClusterPhase> {
+        let phase = self.cluster.status.as_ref()?.phase;
+        matches!(phase, ClusterPhase::Creating | ClusterPhase::Restoring).then_some(phase)
     }
 
     /// The bucket of the archive, where it is declared and known.

@@ -22,7 +22,7 @@ use std::{
 };
 use strata_archive::{format::documents::Owner, read::lineage::LineageError, restore::PlanError};
 use strata_base::{IncarnationId, ShardId};
-use strata_crds::{BeyondEnd, ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVCluster, KVRestore, RestoreMode, TargetKind};
+use strata_crds::{BeyondEnd, ClusterPhase, ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVCluster, KVRestore, RestoreMode, TargetKind};
 use strata_planner::bootstrap::BucketFact;
 
 /// A class and a sentence.
@@ -178,15 +178,24 @@ pub fn next_question(seen: &Observation, kept: &BTreeSet<ShardId>) -> Option<Que
     for source in sources(seen, kept).ok()? {
         match seen.answers.get(&source.question) {
             None => return Some(source.question),
-            Some(Inquiry::Found(finding)) if holds_nothing(finding) => {}
+            Some(Inquiry::Found(finding)) if holds_nothing(seen, finding) => {}
             Some(_) => return None,
         }
     }
     None
 }
 
-fn holds_nothing(finding: &Finding) -> bool {
-    finding.owner.is_none() && matches!(finding.plan, Some(Err(PlanError::Lineage(LineageError::NoCluster { .. }))))
+/// Whether this KVCluster has claimed its path for an incarnation that was lost before its first document.
+pub fn has_unused_claim(seen: &Observation) -> bool {
+    let is_unused = |finding: &Finding| finding.owner.is_some() && holds_nothing(seen, finding);
+    seen.answers.values().any(|answer| matches!(answer, Inquiry::Found(finding) if is_unused(finding)))
+}
+
+/// Once a cluster has run, an OWNER without documents means that the bucket has lost them.
+fn holds_nothing(seen: &Observation, finding: &Finding) -> bool {
+    let never_ran = seen.starting_phase().is_some_and(|phase| phase == ClusterPhase::Creating || seen.restore.is_some());
+    let is_unused = |owner: &Owner| Some(&owner.kv_cluster_uid) == seen.cluster.metadata.uid.as_ref() && never_ran;
+    finding.owner.as_ref().is_none_or(is_unused) && matches!(finding.plan, Some(Err(PlanError::Lineage(LineageError::NoCluster { .. }))))
 }
 
 /// What the buckets hold, for the decision how to begin; and what is wrong, in one sentence, where they cannot be read.
@@ -207,7 +216,7 @@ pub fn bucket(seen: &Observation, kept: &BTreeSet<ShardId>) -> (BucketFact, Opti
                 let class = ErrorClass::named(error.class.name()).unwrap_or(ErrorClass::Internal);
                 return (BucketFact::Unreadable { class: class.name() }, Some((class, error.message.clone())));
             }
-            Some(Inquiry::Found(finding)) if holds_nothing(finding) => {}
+            Some(Inquiry::Found(finding)) if holds_nothing(seen, finding) => {}
             Some(Inquiry::Found(finding)) => return (fact(seen, source, finding), None),
         }
     }

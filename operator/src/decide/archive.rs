@@ -1,6 +1,6 @@
 //! The archive of a cluster that has begun: its first document, the claim of its path, and what the bucket would bring back.
 
-use super::{add_archive, epoch::NotYet, orders, status};
+use super::{add_archive, epoch::NotYet, orders, restore_plan, status};
 use crate::{
     bucket::{Finding, Inquiry, Question},
     decision::{Act, Decision},
@@ -65,10 +65,13 @@ pub(super) fn parts(seen: &Observation, life: &Life, plan: &PersistedPlan) -> Re
             ..plan.clone()
         })));
     }
+    if let Ok(Some(plan)) = restore_plan::rebuild(seen, life) {
+        return Err(NotYet::Persist(Box::new(plan)));
+    }
     let known = found.owner.iter().flat_map(|owner| &owner.incarnations).find(|known| known.id == life.incarnation);
     if known.is_some_and(|known| known.parent.is_some()) {
-        let message = "these volumes hold a restore that was never published, and its document is not in the bucket: delete the volumes";
-        return Err(NotYet::Wrong(format!("{message}, and it is restored again")));
+        // Older nodes do not report the document, but they have stored it, and publish it without an order.
+        return Ok(None);
     }
     add_archive::plan(seen, life, plan, found).map_or(Ok(None), |plan| Err(NotYet::Persist(Box::new(plan))))
 }

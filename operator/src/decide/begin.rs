@@ -1,9 +1,10 @@
 //! How a cluster begins, and what is persisted before the first order.
 
-use super::{add_archive, epoch::hold_epoch, status};
+use super::{add_archive, epoch::hold_epoch, repair::unfinished, restore_plan, status};
 use crate::{
     bucket::{PlannedRestore, Question},
     decision::{Act, Decision},
+    life::Life,
     limits::{OUTLINED_STATE_BYTES_MAX, SILENT_SECONDS_MAX},
     names::fingerprint,
     observation::Observation,
@@ -12,7 +13,10 @@ use crate::{
     state::{OperatorState, PersistedPlan},
     tables, view,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 use strata_archive::format::documents::{Document, ParentReference, TableDocument};
 use strata_base::{FeatureLevel, IncarnationId, SlotRange};
 use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, KVObjectStoreSpec, Slots};
@@ -20,7 +24,7 @@ use strata_founding::{Beginning, STANDALONE, first_document, gaps};
 use strata_node_api::{NodeState, Report};
 use strata_planner::{
     PlannedShard, Policy,
-    bootstrap::{self, Bootstrap, BootstrapRefusal, BootstrapWait, BucketFact},
+    bootstrap::{self, Bootstrap, BootstrapRefusal, BootstrapView, BootstrapWait, BucketFact},
     place,
 };
 
@@ -47,7 +51,7 @@ fn has_served(seen: &Observation) -> bool {
 
 /// Whether every disk that the plan named is gone, and every node waits with a new one; volumes that were adopted had joined, so an empty one is
 /// none of them. There is nothing left on the nodes to go on with:
-/// the cluster begins again, from its bucket. Without an archive it never does, since that would be to forget in silence.
+/// the cluster begins again, from its bucket. Without an archive it does so only if it never ran, since that would be to forget in silence.
 fn is_all_new(seen: &Observation, plan: &PersistedPlan) -> bool {
     let is_new = |pod: &String| {
         let report = seen.reports.get(pod).filter(|report| report.state == NodeState::Empty);
@@ -57,7 +61,8 @@ fn is_all_new(seen: &Observation, plan: &PersistedPlan) -> bool {
         })
     };
     let is_pending = add_archive::phase(seen) == Some(AddingArchive::Pending);
-    seen.cluster.spec.archive.is_some() && !is_pending && places(seen).iter().all(|place| is_new(&place.pod))
+    let never_ran = seen.starting_phase().is_some() && !plan.members.is_empty();
+    (seen.cluster.spec.archive.is_some() || never_ran) && !is_pending && places(seen).iter().all(|place| is_new(&place.pod))
 }
 
 /// What to ask a bucket: only when the nodes leave a choice.
@@ -71,13 +76,49 @@ pub(super) fn question(seen: &Observation) -> Option<Question> {
     }
 }
 
+/// The state names an incarnation, and the status does not yet. If the operator died between those two writes, the phase is still that of before.
+pub(super) fn confirm(seen: &Observation, state: &OperatorState, decision: &mut Decision) {
+    if !state.plan.members.is_empty() && seen.reports.values().all(|report| report.state == NodeState::Empty) {
+        let is_planned = |store: String| state.plan.members.iter().any(|members| members.contains(&store));
+        let is_running = decision.status.phase == ClusterPhase::Running;
+        if !is_running || seen.reports.values().any(|report| is_planned(report.store.to_string())) {
+            decision.status.phase = if state.plan.parent.is_some() { ClusterPhase::Restoring } else { ClusterPhase::Creating };
+            decision.status.recovery = None;
+        }
+    }
+    decision.look_again = Duration::ZERO;
+}
+
+/// There is no state: the cluster is new, or its state was lost.
+pub(super) fn without_state(seen: &Observation, decision: &mut Decision) {
+    if let Some(life) = restore_plan::interrupted(seen) {
+        match restore_plan::rebuild(seen, &life) {
+            Ok(Some(plan)) => return persist(seen, decision, life.cluster, life.incarnation, plan),
+            Ok(None) => {}
+            Err(waiting) => return decision.status.waiting.push(waiting.to_owned()),
+        }
+    }
+    if !unfinished::abandon(seen, decision) {
+        begin(seen, decision);
+    }
+}
+
+/// A silent pod may have the volume of a later incarnation, unless the status names the very one of which the others have a quorum.
+fn choose(seen: &Observation, bucket: BucketFact) -> Bootstrap {
+    let view = view::bootstrap_view(seen, bucket);
+    let without_silent = bootstrap::decide(&BootstrapView { named_lost: view.pods.keys().cloned().collect(), ..view.clone() });
+    let known = Life::last_known(seen).map(|Life { cluster, incarnation }| Bootstrap::Adopt { cluster, incarnation });
+    known.filter(|known| *known == without_silent).unwrap_or_else(|| bootstrap::decide(&view))
+}
+
 /// No incarnation yet: how the cluster begins.
 pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
     let status = &mut decision.status;
     let (bucket, trouble) = origin::bucket(seen, &BTreeSet::new());
-    match bootstrap::decide(&view::bootstrap_view(seen, bucket)) {
+    match choose(seen, bucket) {
         Bootstrap::Wait(wait) => {
-            if !has_served(seen) {
+            // Only the phase remembers that the last incarnation never ran.
+            if !has_served(seen) && seen.starting_phase().is_none() {
                 status.phase = ClusterPhase::Pending;
             }
             match (&wait, trouble) {
@@ -112,7 +153,7 @@ pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
             }
             persist(seen, decision, cluster, incarnation, PersistedPlan::default());
         }
-        Bootstrap::Initialise if has_served(seen) || status.adding_archive.is_some() => {
+        Bootstrap::Initialise if has_served(seen) || status.adding_archive.is_some_and(|phase| phase != AddingArchive::Possible) => {
             let message = "the volumes of this cluster are lost, and there is no archive to restore: delete the KVCluster and apply it again \
                            to start with an empty cluster";
             status.phase = ClusterPhase::Refused;
@@ -239,6 +280,7 @@ fn initialise(seen: &Observation, decision: &mut Decision) {
     plan.feature_level = super::versions::first_level(seen);
     if seen.cluster.spec.archive.is_some() {
         plan.document = Some(document(seen, &cluster, incarnation, None, &planned));
+        plan.continues = origin::has_unused_claim(seen);
     }
     decision.status.phase = ClusterPhase::Creating;
     persist(seen, decision, cluster, incarnation, plan);
@@ -277,7 +319,7 @@ fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     let own_bucket = seen.archive_store().map(crate::bucket::place).unwrap_or_default();
     let parent = found.parent.clone().named_in(&own_bucket);
     plan.document = Some(document(seen, &cluster, incarnation, Some((parent, found)), &planned));
-    plan.continues = source.is_own;
+    plan.continues = source.is_own || origin::has_unused_claim(seen);
     plan.gone = owner.and_then(|owner| origin::gone(seen, owner));
     plan.retire = if source.is_own { found.others.iter().map(ToString::to_string).collect() } else { Vec::new() };
     plan.restore = source.restore.clone();

@@ -6,6 +6,7 @@ mod lost_shards;
 pub(super) mod machines;
 pub(super) mod quarantine;
 pub(super) mod total_loss;
+pub(super) mod unfinished;
 
 use crate::{decision::Act, life::Life, observation::Observation, places, tables, view};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

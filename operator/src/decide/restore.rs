@@ -1,10 +1,12 @@
 //! A restore under way: every node fetches what it will hold, and only then shards are created.
+//!
+//! A store that is lost or stays silent is left out while every shard has a majority without it. Its replicas come by snapshots later.
 
 use super::{archive::Parts, orders, status};
 use crate::{
     decision::Decision,
     life::{self, Life},
-    limits::{RESTORE_RETRY_FIRST, RESTORE_RETRY_LAST},
+    limits::{RESTORE_RETRY_FIRST, RESTORE_RETRY_LAST, RESTORE_SILENCE_SECONDS_MAX},
     observation::Observation,
     state::OperatorState,
 };
@@ -16,7 +18,7 @@ use strata_crds::{ClusterPhase, ErrorClass, Problem, RestoreProgress};
 use strata_node_api::{OrderKind, Report, RestoreOrder, RestoreReport, RestoreState};
 use strata_planner::PlannedShard;
 
-/// Gives the orders to fetch, and says how far they are. Whether the shards may be created: every node has all it needs, or has its shards.
+/// Gives the orders to fetch, and says how far they are. Whether the shards may be created: every node that is left has all it needs, or has its shards.
 pub(super) fn go_on(
     seen: &Observation,
     state: &OperatorState,
@@ -27,14 +29,20 @@ pub(super) fn go_on(
     let (life, epoch) = (&Life::of(state), Epoch(state.epoch));
     let (status, outline) = (&mut decision.status, &state.plan.outline);
     let parent_of = parts.and_then(|parts| Some((parts, parts.document.parent.as_ref()?)));
-    if state.plan.parent.is_none() || status.phase == ClusterPhase::Running {
+    if status.phase == ClusterPhase::Running {
         return true;
+    }
+    if state.plan.parent.is_none() {
+        return may_create(seen, planned);
     }
     // A plan with a parent has a document; where it cannot be read, nothing is created.
     let Some((parts, parent)) = parent_of else { return false };
     let Some(own_bucket) = seen.archive_store().map(crate::bucket::place) else { return false };
     let parent = &parent.clone().read_in(&own_bucket);
-    status.phase = ClusterPhase::Restoring;
+    // Otherwise this may be the plan of an incarnation that ran and was lost.
+    if life::ours(seen, life).next().is_some() {
+        status.phase = ClusterPhase::Restoring;
+    }
     let stores: BTreeSet<StoreId> = planned.iter().flat_map(|shard| &shard.members).map(|(_, store)| *store).collect();
     let reports: Vec<(&String, &Report)> = life::ours(seen, life).filter(|(_, report)| stores.contains(&report.store)).collect();
     let failure = seen.cluster.status.iter().flat_map(|status| &status.problems).find(|problem| is_failure(problem.class)).cloned();
@@ -68,13 +76,30 @@ pub(super) fn go_on(
     if attempted && let Some(problem) = decision.status.problems.iter_mut().find(|problem| is_failure(problem.class)) {
         problem.attempts = problem.attempts.saturating_add(1);
     }
-    let silent: Vec<String> =
-        stores.iter().filter(|store| !reports.iter().any(|(_, report)| report.store == **store)).map(ToString::to_string).collect();
+    let may_create = may_create(seen, planned);
+    let absent = stores.iter().filter(|store| !reports.iter().any(|(_, report)| report.store == **store));
+    let silent: Vec<String> = absent.filter(|store| !may_create || is_awaited(seen, **store)).map(ToString::to_string).collect();
     if !silent.is_empty() {
         decision.status.waiting.push(format!("the restore waits for stores that do not report: {}", silent.join(", ")));
     }
-    decision.status.restore = Some(progress(seen, parent, &reports, (done, stores.len())));
-    done == stores.len()
+    let awaited = reports.len() + silent.len();
+    decision.status.restore = Some(progress(seen, parent, &reports, (done, awaited)));
+    done == awaited
+}
+
+/// The first replica waits for a majority of every shard: an incarnation without replicas can always be abandoned.
+fn may_create(seen: &Observation, planned: &[PlannedShard]) -> bool {
+    let here: BTreeSet<StoreId> = seen.reports.values().map(|report| report.store).collect();
+    let has_majority =
+        |shard: &PlannedShard| 2 * shard.members.iter().filter(|(_, store)| here.contains(store)).count() > shard.members.len();
+    seen.reports.values().any(|report| !report.shards.is_empty()) || planned.iter().all(has_majority)
+}
+
+/// Whether a pod still has this store, and may only be restarting.
+fn is_awaited(seen: &Observation, store: StoreId) -> bool {
+    let Some((pod, _)) = seen.stores().into_iter().find(|(_, known)| *known == store) else { return false };
+    let silent_since = seen.last_member(&pod).and_then(|member| member.silent_since.as_ref());
+    silent_since.is_none_or(|since| seen.now.duration_since(since.0).as_secs() < RESTORE_SILENCE_SECONDS_MAX)
 }
 
 fn has_all(report: &Report, planned: &[PlannedShard]) -> bool {

@@ -36,7 +36,7 @@ pub(super) fn begin(seen: &Observation) -> KVClusterStatus {
         // Where the state was deleted, this is what is known until it is written anew.
         cluster_id: state.map(|state| state.cluster.clone()).or(old.cluster_id.clone()),
         incarnation: state.map(|state| state.incarnation.to_string()).or(old.incarnation.clone()),
-        restored_by: state.and_then(|state| state.plan.restore.clone()),
+        restored_by: state.map_or(old.restored_by.clone(), |state| state.plan.restore.clone()),
         observed_generation: seen.cluster.metadata.generation.unwrap_or_default(),
         phase: old.phase,
         volume_size: volumes::size(seen),
@@ -100,10 +100,11 @@ fn members(seen: &Observation) -> Vec<MemberStatus> {
         // Nodes tell of everybody whom they ever heard, and how long ago.
         let is_recent = |heard: &strata_node_api::Heard| heard.millis_ago <= silence_max;
         let is_heard = seen.reports.values().flat_map(|report| &report.heard).any(|heard| Some(heard.store) == store && is_recent(heard));
+        let unheard = if machines::is_left_empty(seen, &pod) { MemberState::Empty } else { MemberState::Down };
         MemberStatus {
             zone,
             store: store.map(|store| store.to_string()),
-            state: report.map_or(if is_heard { MemberState::Unreported } else { MemberState::Down }, |report| state(report, life.as_ref())),
+            state: report.map_or(if is_heard { MemberState::Unreported } else { unheard }, |report| state(report, life.as_ref())),
             leaders: count(report, |role| matches!(role, ShardRole::Leader | ShardRole::LeaderElect)),
             replicas: count(report, |_| true),
             leaving: is_leaving,

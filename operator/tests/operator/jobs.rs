@@ -195,6 +195,7 @@ fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
     let problem = ObjectProblem { class: "AccessDenied".to_owned(), message: "the key is unknown".to_owned(), millis: 1, attempts: 4 };
     let failing = ArchiveReport {
         is_published: true,
+        unpublished: None,
         is_registered: true,
         is_unchecked: false,
         claim: ClaimState::Taken,

@@ -1,6 +1,7 @@
 //! When a store is given up, and when it is kept: quarantine, deleted machines, and disks that are lost in turn.
 
 mod lost_shards;
+mod unfinished;
 
 use crate::{
     decide::seen_after,

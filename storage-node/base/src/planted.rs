@@ -281,6 +281,8 @@ mistakes! {
     DeletedMachineAwaited = "deleted-machine-awaited",
     /// Stores that joined amid a total loss keep the restore from beginning.
     JoinedStoresKept = "joined-stores-kept",
+    /// A restore that has lost a majority begins again on new volumes, although it was published.
+    PublishedRestoreAbandoned = "published-restore-abandoned",
     /// An added archive is not complete until clocks that were set back have passed the last write.
     ArchiveAwaitsClocks = "archive-awaits-clocks",
     /// A log object counts like any other although it landed behind the seal of its process.

@@ -88,6 +88,9 @@ pub struct Trust {
 pub struct ArchiveReport {
     /// Whether `cluster/0` of this incarnation reads back from the bucket. Until then a restored shard serves nobody.
     pub is_published: bool,
+    /// The claim of a restore until then, from which an operator rebuilds a lost plan. Older nodes never report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unpublished: Option<Box<crate::ArchiveClaim>>,
     /// Whether this process may upload: its life stands in a cluster document that reads back.
     pub is_registered: bool,
     /// Whether this process has yet to show that it can read from the bucket and write to it. Older nodes never say so.

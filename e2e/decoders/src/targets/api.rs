@@ -222,6 +222,7 @@ fn report() -> Report {
     let state = RestoreState::Failed { class: "Damaged".to_owned(), message: "an object is not what was put".to_owned() };
     let archive = ArchiveReport {
         is_published: true,
+        unpublished: None,
         is_registered: true,
         is_unchecked: false,
         claim: ClaimState::Watching { cluster: "6f1c9a54".to_owned() },

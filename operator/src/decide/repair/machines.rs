@@ -1,6 +1,6 @@
 //! Local volumes whose machine is gone. Their pods would wait for ever, so they get new volumes.
 //!
-//! The weaker the evidence, the longer the wait. Without a sound majority of every shard, no evidence is enough.
+//! The weaker the evidence, the longer the wait. Without a sound majority of every shard, no evidence is enough, unless the volume is known to be empty.
 
 use super::{has_lasted, replace_volume, tell};
 use crate::{
@@ -11,7 +11,7 @@ use crate::{
     view,
 };
 use strata_base::planted::{Mistake, planted};
-use strata_crds::ErrorClass;
+use strata_crds::{ClusterPhase, ErrorClass, MemberState};
 
 /// Why a pod will not get its volume. A node that anybody hears has one, whatever Kubernetes says.
 fn stranded<'a>(seen: &'a Observation, pod: &str) -> Option<&'a Stranded> {
@@ -53,25 +53,42 @@ fn has_outlasted_drain(seen: &Observation, pod: &str) -> bool {
     is_drained(seen, pod) && !sees_cordon(seen, pod)
 }
 
-/// Names such volumes, and replaces them if `is_safe` says that no shard needs them.
-pub(in crate::decide) fn resolve(seen: &Observation, is_safe: bool, decision: &mut Decision) {
-    for (pod, stranded) in seen.pods.keys().filter_map(|pod| Some((pod, stranded(seen, pod)?))) {
+/// Whether the machine of a pod's volume has been gone for long enough to act on it.
+pub(super) fn is_gone(seen: &Observation, pod: &str) -> bool {
+    stranded(seen, pod).is_some_and(|stranded| {
         let wait_millis = match stranded {
-            Stranded::Unclear { pod_created } if !is_overdue(seen, pod) && !has_outlasted_drain(seen, pod) => {
-                // The deletion of a Node does not make the scheduler try again. A new pod does, and this one runs nothing.
-                if is_safe && seen.now.duration_since(*pod_created).as_secs() >= SCHEDULER_VERDICT_SECONDS_MAX {
-                    decision.acts.push(Act::Restart { pod: pod.clone() });
-                }
-                continue;
-            }
             Stranded::Unschedulable | Stranded::Unclear { .. } => UNSCHEDULABLE_MILLIS,
             Stranded::MachineDeleted(_) | Stranded::MachineReplaced(_) => LOSS_CONFIRMED_MILLIS,
         };
+        has_lasted(seen, ErrorClass::MachineGone, &finding(pod, stranded), wait_millis)
+    })
+}
+
+/// Whether a pod last reported an empty store, and no incarnation has been decided that it could have joined since.
+pub(in crate::decide) fn is_left_empty(seen: &Observation, pod: &str) -> bool {
+    seen.cluster.status.as_ref().is_some_and(|last| last.phase == ClusterPhase::Pending)
+        && seen.last_member(pod).is_some_and(|member| member.state == MemberState::Empty)
+}
+
+/// Names such volumes, and replaces them if `is_safe` says that no shard needs them.
+pub(in crate::decide) fn resolve(seen: &Observation, is_safe: bool, decision: &mut Decision) {
+    for (pod, stranded) in seen.pods.keys().filter_map(|pod| Some((pod, stranded(seen, pod)?))) {
+        let is_safe = is_safe || is_left_empty(seen, pod);
+        if let Stranded::Unclear { pod_created } = stranded
+            && !is_overdue(seen, pod)
+            && !has_outlasted_drain(seen, pod)
+        {
+            // The deletion of a Node does not make the scheduler try again. A new pod does, and this one runs nothing.
+            if is_safe && seen.now.duration_since(*pod_created).as_secs() >= SCHEDULER_VERDICT_SECONDS_MAX {
+                decision.acts.push(Act::Restart { pod: pod.clone() });
+            }
+            continue;
+        }
         let kept =
             format!("; it is kept while a shard may need it: bring the machine back, or delete the claim {} and the pod", claim_of(pod));
         let finding = finding(pod, stranded);
         tell(seen, &mut decision.status, ErrorClass::MachineGone, &finding, if is_safe { "; the pod gets a new volume" } else { &kept });
-        let is_due = has_lasted(seen, ErrorClass::MachineGone, &finding, wait_millis) && !planted(Mistake::DeletedMachineAwaited);
+        let is_due = is_gone(seen, pod) && !planted(Mistake::DeletedMachineAwaited);
         if is_due && (is_safe || planted(Mistake::StrandedVolumeUnsafe)) {
             decision.acts.extend(replace_volume(seen, pod));
         }

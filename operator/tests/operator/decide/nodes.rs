@@ -19,7 +19,10 @@ impl World {
             OrderKind::ChangeMembers { shard, changes, .. } => self.change_members(*shard, order.store, changes),
             OrderKind::RecordBackup { .. } | OrderKind::ReleaseBackup { .. } => {}
             OrderKind::Checkpoint { .. } | OrderKind::TrimArchive { .. } | OrderKind::Compare { .. } => {}
-            OrderKind::OpenArchive { .. } => drop(node.archive.get_or_insert_with(|| archiving(&["claiming"]))),
+            OrderKind::OpenArchive { claim } => {
+                let archive = node.archive.get_or_insert_with(|| archiving(&["claiming"]));
+                archive.unpublished = (node.restore.is_some() && !archive.is_published).then(|| Box::new(claim.clone()));
+            }
             OrderKind::Restore { restore } => {
                 assert!(restore.shards.iter().all(|shard| shard.origin.index > 0), "a shard is restored up to its cut");
                 assert_eq!(restore.attach_first, self.seen.cluster.spec.bootstrap.attach_first);

@@ -89,6 +89,7 @@ impl Process<'_> {
         });
         report.archive = self.disk.claim.as_ref().map(|_| ArchiveReport {
             is_published: self.disk.is_published,
+            unpublished: None,
             is_registered: self.disk.is_published,
             is_unchecked: false,
             claim: ClaimState::Taken,

@@ -58,6 +58,7 @@ impl Archiver {
         });
         let report = ArchiveReport {
             is_published: cx.node.identity.is_published,
+            unpublished: (open.first.parent.is_some() && !cx.node.identity.is_published).then(|| Box::new(open.claim.clone())),
             is_registered: open.is_registered,
             is_unchecked: !open.archive.has_checked_access(),
             claim: open.publication.claim_state(),

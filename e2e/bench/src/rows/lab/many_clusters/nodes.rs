@@ -163,6 +163,7 @@ fn acceptor(mounted: &Entries) -> Result<TlsAcceptor, AnyError> {
 fn open_archive() -> ArchiveReport {
     ArchiveReport {
         is_published: true,
+        unpublished: None,
         is_registered: true,
         is_unchecked: false,
         claim: ClaimState::Taken,

@@ -1,0 +1,170 @@
+//! An incarnation that loses volumes before it has run.
+//!
+//! ```text
+//! every shard has a majority left                 it goes on, and the ordinary repair adds what is missing     (decide/restore.rs)
+//! no volume has a write, and none can get one     all volumes are replaced, and another incarnation begins
+//! it can still be published                       the lost stores are banned, so their shards are recovered
+//! it may have served                              it counts as running, with a lost quorum or lost shards
+//! ```
+//!
+//! A restored shard serves only after the first shard has published `cluster/0`. The shards of a new cluster serve at once.
+
+use super::{has_lasted, lost_shards, machines, replace_volume, tell};
+use crate::{
+    bucket::{Inquiry, Question},
+    decide::recovery,
+    decision::Decision,
+    life::{self, Life},
+    limits::LOSS_CONFIRMED_MILLIS,
+    observation::Observation,
+    origin,
+    places::places,
+    tables, view,
+};
+use std::collections::BTreeSet;
+use strata_base::{
+    Epoch, Hlc, StoreId,
+    planted::{Mistake, planted},
+};
+use strata_crds::{ClusterPhase, ErrorClass};
+use strata_node_api::{MemberRole, NodeState, ShardReport, ShardRole};
+use strata_planner::{PlannedShard, bootstrap::BucketFact};
+
+const FINDING: &str = "the cluster lost too many volumes, or its plan, before it served";
+
+/// An incarnation that cannot be completed as it was planned.
+struct Stuck<'a> {
+    seen: &'a Observation,
+    life: Life,
+    /// Empty if the plan was lost.
+    planned: Vec<PlannedShard>,
+    is_restore: bool,
+}
+
+/// What to ask the bucket: whether a restore was published, and whether it can be repeated.
+pub(in crate::decide) fn question(seen: &Observation) -> Option<Question> {
+    let stuck = Stuck::find(seen).filter(|stuck| stuck.is_restore)?;
+    let first = origin::document_question(seen, stuck.life.incarnation).filter(|question| !seen.answers.contains_key(question));
+    first.or_else(|| origin::next_question(seen, &BTreeSet::new()))
+}
+
+/// Replaces the volumes of an incarnation that can never serve. Returns whether it is one: it must get no more orders.
+pub(in crate::decide) fn abandon(seen: &Observation, decision: &mut Decision) -> bool {
+    let Some(stuck) = Stuck::find(seen).filter(Stuck::is_unused) else { return false };
+    tell(seen, &mut decision.status, ErrorClass::ShardsLost, FINDING, "; it begins again, on new volumes");
+    if let Err(why) = stuck.check_bucket() {
+        decision.status.waiting.push(format!("the volumes are kept until the restore can be repeated: {why}"));
+    } else if has_lasted(seen, ErrorClass::ShardsLost, FINDING, LOSS_CONFIRMED_MILLIS) {
+        // An order to join may still be on its way to a planned store.
+        let is_planned = |store: StoreId| stuck.planned.iter().flat_map(|shard| &shard.members).any(|(_, planned)| *planned == store);
+        let is_used =
+            |pod: &String| seen.reports.get(pod).is_none_or(|report| report.state != NodeState::Empty || is_planned(report.store));
+        decision.acts.extend(places(seen).iter().filter(|place| is_used(&place.pod)).flat_map(|place| replace_volume(seen, &place.pod)));
+    }
+    true
+}
+
+/// Hands an incarnation that must keep its volumes to the repairs of a running cluster.
+pub(in crate::decide) fn hand_over(seen: &Observation, epoch: Epoch, decision: &mut Decision) {
+    let Some(stuck) = Stuck::find(seen) else { return };
+    if !stuck.is_restore || stuck.is_published() == Some(true) {
+        // A running cluster creates no planned replicas.
+        if stuck.planned.iter().all(|shard| is_created(seen, shard)) {
+            (decision.status.phase, decision.status.restore) = (ClusterPhase::Running, None);
+        }
+    } else if stuck.is_published() == Some(false) && lost_shards::check_possible(seen).and(lost_shards::check_silence(seen)).is_ok() {
+        let lost = stuck.planned.iter().flat_map(|shard| voters(seen, shard)).filter(|store| !is_here(seen, *store));
+        decision.acts.extend(recovery::ban(seen, &stuck.life, epoch, &lost.collect()));
+    }
+}
+
+impl<'a> Stuck<'a> {
+    /// None while any volume is unknown: silent, quarantined, or of another incarnation.
+    fn find(seen: &'a Observation) -> Option<Stuck<'a>> {
+        let (life, is_restore) = (Life::last_known(seen)?, seen.starting_phase()? == ClusterPhase::Restoring);
+        let is_known = |pod: &String| match seen.reports.get(pod) {
+            Some(report) => report.state == NodeState::Empty || life::ours(seen, &life).any(|(ours, _)| ours == pod),
+            // Only of a restore does the bucket tell that an unseen volume has no writes.
+            None => is_restore && machines::is_gone(seen, pod),
+        };
+        if !places(seen).iter().all(|place| is_known(&place.pod)) {
+            return None;
+        }
+        let planned = seen.state().map_or(Some(Vec::new()), |state| view::from_persisted(&state.plan, life.incarnation))?;
+        let is_stuck = match seen.state() {
+            Some(_) => planned.iter().any(|shard| !is_led(seen, shard) && !is_majority(seen, &voters(seen, shard))),
+            None => life::ours(seen, &life).next().is_some() && !replicas(seen).any(|replica| may_commit(seen, replica)),
+        };
+        is_stuck.then_some(Stuck { seen, life, planned, is_restore })
+    }
+
+    /// None while the bucket is being read. A follower may hold a write before it hears of the publication, so its word is not enough.
+    fn is_published(&self) -> Option<bool> {
+        if self.seen.reports.values().filter_map(|report| report.archive.as_ref()).any(|archive| archive.is_published) {
+            return Some(true);
+        }
+        match self.seen.answers.get(&origin::document_question(self.seen, self.life.incarnation)?)? {
+            Inquiry::Found(found) => Some(found.document.is_some()),
+            Inquiry::Reading(_) => None,
+        }
+    }
+
+    /// Whether no volume is known to have a client's write, and none can get one without further orders.
+    fn is_unused(&self) -> bool {
+        let seen = self.seen;
+        if !self.is_restore {
+            return replicas(seen).all(|held| held.hlc == Hlc::ZERO && held.last_index <= held.applied && !may_commit(seen, held));
+        }
+        let may_publish = replicas(seen).any(|replica| tables::is_first(replica) && may_commit(seen, replica));
+        !may_publish && (self.is_published() != Some(true) || planted(Mistake::PublishedRestoreAbandoned))
+    }
+
+    /// Fetched files may be the last copy of a source that was deleted since.
+    fn check_bucket(&self) -> Result<(), String> {
+        match origin::bucket(self.seen, &BTreeSet::new()) {
+            _ if !self.is_restore => Ok(()),
+            (BucketFact::Lineage { .. }, _) if self.is_published().is_some() => Ok(()),
+            (BucketFact::Unusable { message, .. }, _) | (_, Some((_, message))) => Err(message),
+            (BucketFact::Nothing, _) => Err("its source is gone".to_owned()),
+            _ => Err("the bucket is being read".to_owned()),
+        }
+    }
+}
+
+fn replicas(seen: &Observation) -> impl Iterator<Item = &ShardReport> {
+    seen.reports.values().flat_map(|report| &report.shards)
+}
+
+fn is_here(seen: &Observation, store: StoreId) -> bool {
+    seen.reports.values().any(|report| report.store == store)
+}
+
+fn is_majority(seen: &Observation, voters: &[StoreId]) -> bool {
+    2 * voters.iter().filter(|store| is_here(seen, **store)).count() > voters.len()
+}
+
+fn voters_of(replica: &ShardReport) -> Vec<StoreId> {
+    replica.members.iter().filter(|member| member.role == MemberRole::Voter).map(|member| member.store).collect()
+}
+
+/// A repair may have changed the planned members already.
+fn voters(seen: &Observation, planned: &PlannedShard) -> Vec<StoreId> {
+    let newest = lost_shards::copies(seen, planned.shard).max_by_key(|replica| replica.shard_epoch);
+    newest.map_or_else(|| planned.members.iter().map(|(_, store)| *store).collect(), voters_of)
+}
+
+/// Members vote even before they have their replicas. Half of the voters of a joint change can be a majority of both its sides.
+fn may_commit(seen: &Observation, replica: &ShardReport) -> bool {
+    let voters = voters_of(replica);
+    let here = voters.iter().filter(|store| is_here(seen, **store)).count();
+    replica.role == ShardRole::Leader || replica.survivor.is_some() || 2 * here + usize::from(replica.is_joint) > voters.len()
+}
+
+fn is_led(seen: &Observation, planned: &PlannedShard) -> bool {
+    lost_shards::copies(seen, planned.shard).any(|replica| replica.role == ShardRole::Leader)
+}
+
+/// Whether a shard has a copy, or no planned member is left that could make one.
+fn is_created(seen: &Observation, planned: &PlannedShard) -> bool {
+    lost_shards::copies(seen, planned.shard).next().is_some() || planned.members.iter().all(|(_, store)| !is_here(seen, *store))
+}

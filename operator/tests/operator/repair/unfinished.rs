@@ -1,0 +1,133 @@
+//! Volumes, machines and the operator's state are lost before a cluster has run.
+
+use super::{A, B, C, deleted, irreversible, node, strand};
+use crate::{
+    decide::seen_after,
+    readiness::{Change, RUNNING, ready_after},
+};
+use std::sync::Arc;
+use strata_archive::{read::lineage::LineageError, restore::PlanError};
+use strata_base::Hlc;
+use strata_crds::ClusterPhase;
+use strata_operator::{
+    bucket::{Finding, Inquiry},
+    decide::decide,
+    observation::Observation,
+    state::PersistedPlan,
+};
+
+const ARCHIVE: &str = "archive\nbucket holds 7 of old-uid until 9000\n";
+const EMPTY: &str = "pod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n";
+const FETCHED: &str = "pod orders-a-0 restores ready\npod orders-b-0 restores ready\npod orders-c-0 restores ready\n";
+const TWO_LOST: &str = "pod orders-b-0 holds b2\npod orders-c-0 holds c2\nshard 0 leaderless 9000\nshard 1 leaderless 9000\n";
+const CONFIRMED: &str = "> pass\nclock 10\n> look\n";
+
+/// The scripts of a restore that is planned, joined, fetching, and created.
+fn phases() -> [String; 4] {
+    let after = |passes: usize| format!("{ARCHIVE}{EMPTY}{}", "> pass\n".repeat(passes));
+    [after(1), after(2), after(3), format!("{}{FETCHED}> pass\n", after(3))]
+}
+
+fn change_findings(seen: &mut Observation, change: fn(&mut Finding)) {
+    for answer in seen.answers.values_mut() {
+        if let Inquiry::Found(finding) = answer {
+            change(Arc::make_mut(finding));
+        }
+    }
+}
+
+#[test]
+fn a_restore_goes_on_without_a_minority() {
+    let [_, _, fetching, _] = phases();
+    for (loss, created) in [("holds c2", 2), ("silent\n> pass\nclock 59", 0), ("silent\n> pass\nclock 60", 2)] {
+        let mut seen = seen_after(&format!("{fetching}{FETCHED}pod orders-c-0 {loss}\n> pass"));
+        assert_eq!((node(&mut seen, A).shards.len(), irreversible(&seen)), (created, String::new()), "{loss}");
+    }
+}
+
+#[test]
+fn a_cluster_that_loses_a_majority_before_it_serves_begins_again() {
+    let founded = (1..=3).map(|passes| format!("{EMPTY}{}", "> pass\n".repeat(passes)));
+    for before in phases().into_iter().chain(founded) {
+        let after = |more: &str| irreversible(&seen_after(&format!("{before}{TWO_LOST}{more}")));
+        assert_eq!(after("> pass\nclock 9\n> look"), "", "{before}");
+        assert_eq!(after(CONFIRMED), "delete data-orders-a-0", "{before}");
+        assert_eq!(after("pod orders-a-0 holds a2\n> look"), "begin anew", "{before}");
+    }
+}
+
+#[test]
+fn a_volume_that_may_hold_a_write_or_the_last_copy_is_kept() {
+    let [.., restored] = phases();
+    let founded = format!("{EMPTY}> pass\n> pass\n> pass\n");
+    let cases: [(&str, Change, ClusterPhase); 7] = [
+        (&restored, |seen| node(seen, A).archive.iter_mut().for_each(|archive| archive.is_published = true), ClusterPhase::Running),
+        (&restored, |seen| change_findings(seen, |found| found.document = Some(String::new())), ClusterPhase::Running),
+        (&restored, |seen| change_findings(seen, |found| found.plan = None), ClusterPhase::Restoring),
+        (&restored, |seen| seen.answers.clear(), ClusterPhase::Restoring),
+        (&restored, |seen| strand(seen, B, None), ClusterPhase::Restoring),
+        (&founded, |seen| node(seen, A).shards[0].hlc = Hlc::from_millis(1), ClusterPhase::Running),
+        (&founded, |seen| node(seen, A).shards[0].last_index += 1, ClusterPhase::Running),
+    ];
+    for (nth, (before, change, phase)) in cases.into_iter().enumerate() {
+        let mut seen = seen_after(&format!("{before}{TWO_LOST}{CONFIRMED}"));
+        change(&mut seen);
+        assert_eq!((irreversible(&seen), decide(&seen).status.phase), (String::new(), phase), "case {nth}");
+    }
+}
+
+#[test]
+fn deleted_machines_hold_up_no_restore() {
+    let [_, _, fetching, _] = phases();
+    let mut seen = seen_after(&fetching);
+    seen.answers = seen_after(&format!("{fetching}{TWO_LOST}> look")).answers;
+    [B, C].into_iter().for_each(|pod| strand(&mut seen, pod, deleted()));
+    (0..3).for_each(|_| drop(ready_after(&mut seen, 10)));
+    assert_eq!(irreversible(&seen).matches("delete").count(), 3);
+
+    for (unseen, expected) in [("", "delete data-orders-c-0"), ("pod orders-c-0 silent\n", "")] {
+        let mut seen = seen_after(&format!("{ARCHIVE}bucket Dns\n{EMPTY}{unseen}> pass"));
+        strand(&mut seen, C, deleted());
+        (0..3).for_each(|_| drop(ready_after(&mut seen, 10)));
+        assert_eq!(irreversible(&seen), expected);
+    }
+}
+
+#[test]
+fn a_lost_plan_is_rebuilt_from_the_nodes() {
+    let [_, joined, fetching, created] = phases();
+    for before in [fetching, created] {
+        let state = |more: &str| seen_after(&format!("{before}{more}")).state().cloned().expect("it has begun");
+        let (old, new) = (state(""), state("state deleted\npod orders-c-0 silent\n> pass"));
+        assert_eq!((new.incarnation, new.plan), (old.incarnation, PersistedPlan { outline: None, ..old.plan }));
+    }
+    assert_eq!(irreversible(&seen_after(&format!("{joined}state deleted\n{CONFIRMED}"))).matches("delete").count(), 3);
+}
+
+#[test]
+fn a_lost_state_waits_for_no_minority() {
+    let mut seen = seen_after(&format!("{RUNNING}state deleted\npod orders-c-0 silent"));
+    assert_eq!(irreversible(&seen), "adopt");
+    seen.cluster.status = None;
+    assert_eq!(irreversible(&seen), "", "the silent volume may be of a later incarnation");
+}
+
+#[test]
+fn a_restore_begins_although_the_operator_died_before_it_wrote_the_status() {
+    let mut seen = seen_after(&format!("{RUNNING}{TWO_LOST}pod orders-a-0 holds a2\n> pass"));
+    seen.cluster.status = seen_after(RUNNING).cluster.status;
+    assert_eq!(decide(&seen).status.phase, ClusterPhase::Restoring);
+}
+
+#[test]
+fn a_claim_without_a_document_is_void_only_for_its_own_cluster_that_never_ran() {
+    for (uid, phase, expected) in
+        [("the-uid", ClusterPhase::Creating, "begin anew"), ("the-uid", ClusterPhase::Running, ""), ("old-uid", ClusterPhase::Creating, "")]
+    {
+        let mut seen =
+            seen_after(&format!("archive\n{EMPTY}> pass\nbucket holds 7 of {uid} until 9000\n{TWO_LOST}pod orders-a-0 holds a2\n> look"));
+        change_findings(&mut seen, |found| found.plan = Some(Err(PlanError::Lineage(LineageError::NoCluster { path: String::new() }))));
+        seen.cluster.status.iter_mut().for_each(|status| status.phase = phase);
+        assert_eq!(irreversible(&seen), expected, "{uid}, {phase:?}");
+    }
+}
