@@ -17,6 +17,7 @@
 
 mod checkpoints;
 mod cursor;
+mod damage;
 mod documents;
 mod held;
 mod late;
@@ -76,6 +77,8 @@ pub struct IncarnationSurvey {
     pub lives: BTreeMap<LifeId, LifeSurvey>,
     /// What only its backups keep.
     pub held: Held,
+    /// For each life whose log begins with a loss: the moment up to which backups are known to need nothing of that.
+    pub unharmed_until_ms: BTreeMap<LifeId, u64>,
 }
 
 impl Survey {

@@ -256,6 +256,9 @@ impl Scope<'_> {
     fn check_damage(&self, base: Hlc) -> Result<(), PlanError> {
         self.check_held_log()?;
         for (stretch, survey, life) in self.lives() {
+            if self.recorded().is_some_and(|(_, found, backup)| found.unharmed_until_ms.get(&life) >= Some(&backup.time_ms)) {
+                continue;
+            }
             let matters = |lost: &&Lost| lost.made_behind.is_none_or(|made| made > base) && !self.is_after_backup(lost);
             if let Some(lost) = survey.lost().iter().find(matters) {
                 return Err(self.unreadable(&stretch.at, Name::Log(stretch.at.incarnation, life, lost.seqs.start)));

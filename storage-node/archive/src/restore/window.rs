@@ -131,6 +131,9 @@ async fn read_incarnation<'a>(
         if is_trimmed { End::Trimmed(complete_ms) } else { End::Recorded(complete_ms) }
     });
     read_log(source, found, &goals, end).await;
+    if matches!(target, Target::Backup { .. }) {
+        source.date_first_losses(found).await;
+    }
     unfinished
 }
 

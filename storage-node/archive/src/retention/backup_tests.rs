@@ -315,6 +315,30 @@ fn a_checkpoint_of_a_backup_that_cannot_be_read_keeps_its_files_and_log() {
 }
 
 #[test]
+fn an_old_backup_outlasts_the_first_kept_log_object_of_a_later_process() {
+    let cluster = Cluster::of_days(12);
+    for life in cluster.survey().incarnations.values().flat_map(|found| found.lives.keys()) {
+        let name = Name::Log(INCARNATION, *life, cluster.newest.first_log(*life));
+        let whole = cluster.world.bucket.peek(&layout().key(name));
+        cluster.replace(name, None);
+        assert_eq!(cluster.check_backup(&cluster.survey(), 1).err(), None);
+        cluster.replace(name, whole);
+    }
+    let needed = Name::Log(INCARNATION, LifeId(214), 9);
+    (0..=9).for_each(|seq| cluster.replace(Name::Log(INCARNATION, LifeId(214), seq), None));
+    assert!(cluster.check_backup(&cluster.survey(), 9).is_err(), "it needs {needed:?}");
+}
+
+#[test]
+fn an_old_backup_outlasts_the_newest_cluster_document() {
+    let cluster = Cluster::of_days(12);
+    cluster.replace(Name::Cluster(INCARNATION, cluster.newest.number), Some("damaged".into()));
+    let survey = cluster.survey();
+    let refused: Vec<_> = (0..11).filter_map(|night| Some((night, cluster.check_backup(&survey, night).err()?))).collect();
+    assert_eq!(refused, []);
+}
+
+#[test]
 fn a_backup_is_no_substitute_for_the_window() {
     let cluster = Cluster::of_days(12);
     let newest = Name::Cluster(INCARNATION, cluster.newest.number);

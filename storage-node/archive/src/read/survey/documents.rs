@@ -115,7 +115,10 @@ impl Source {
             if found.clusters.contains_key(&number) {
                 break;
             }
-            if let Object::Whole(newest) = self.cluster(number).await {
+            if let Object::Whole(mut newest) = self.cluster(number).await {
+                if let Some(kept) = newest.retention.as_mut().filter(|_| found.is_newest_lost) {
+                    self.find_moved_bases(&mut kept.backups).await;
+                }
                 found.clusters.insert(number, newest);
                 break;
             }

@@ -91,4 +91,5 @@ async fn read_incarnation(source: &Source, found: &mut IncarnationSurvey) {
         log.end = cursor.end();
         found.lives.insert(life, log);
     }
+    source.date_first_losses(found).await;
 }
