@@ -71,6 +71,7 @@ pub use schedule::{
     fault::{Amnesia, Disaster, Fault, Loss, Mishap, OperatorFault, RestoreStage, TimedFault, Victim, Work},
     options::{OperatorTrouble, Options, StoreTrouble, StreamOptions},
     run::{Run, VERSION},
+    setback::{Casualty, RestorePhase, Setback},
     steps::Step,
 };
 pub use shrink::{Shrunk, shrink};

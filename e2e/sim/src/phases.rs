@@ -5,6 +5,7 @@ mod holes;
 mod lost_quorum;
 mod rollbacks;
 mod scaling;
+mod setbacks;
 mod settle;
 mod total_loss;
 mod twins;

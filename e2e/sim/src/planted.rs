@@ -145,6 +145,7 @@ impl Planted {
             DiscardUnsafe,
             HeartbeatUnchecked,
             JoinedStoresKept,
+            Mistake::PublishedRestoreAbandoned,
             ReadyKept,
             StrandedVolumeUnsafe,
         ];
@@ -211,7 +212,7 @@ impl Planted {
         ];
         matches!(self, Planted::PromisesTooMuch | Planted::CopyArchives | Planted::Rule(Mistake::FeedGap | Mistake::TaskOfOtherTerm))
             || self.needs_second_cluster()
-            || matches!(self.rule(), Some(Mistake::ArchiveAwaitsClocks | Mistake::JoinedStoresKept))
+            || matches!(self.rule(), Some(Mistake::ArchiveAwaitsClocks | Mistake::JoinedStoresKept | Mistake::PublishedRestoreAbandoned))
             || self.needs_archived_splits()
             || self.needs_table()
             || self.rule().is_some_and(|rule| of_tier.contains(&rule))

@@ -40,6 +40,8 @@ pub struct Counts {
     pub losses_in_turn: u64,
     /// Attach-first restores amid which a majority of a shard restarted.
     pub majority_restarts: u64,
+    /// Restores that lost volumes, a machine or the operator.
+    pub setbacks: u64,
     /// Disasters that were played to their end.
     pub disasters: u64,
     /// Outages that lasted for so long that operators had to report them.

@@ -4,4 +4,5 @@ pub(crate) mod fault;
 mod generate;
 pub(crate) mod options;
 pub(crate) mod run;
+pub(crate) mod setback;
 pub(crate) mod steps;

@@ -27,6 +27,8 @@ pub(crate) struct OperatorChecker {
     must_restore: bool,
     /// Whether too few of its disks are left to go on with.
     is_beyond_adoption: bool,
+    /// Whether the living one is a restore that lost a majority or its plan before it was published.
+    pub(crate) may_begin_again: bool,
     /// Whose an epoch is, for each KVCluster by its UID: one that is declared anew begins from what the nodes report.
     epochs: BTreeMap<(String, u64), String>,
     /// The highest epoch that each store obeyed.
@@ -98,13 +100,14 @@ impl OperatorChecker {
                 return Err(format!("incarnation {living} goes on with a minority of its disks"));
             }
             Some(living) if *living == life => return Ok(false),
+            Some(_) if self.may_begin_again && has_parent => {}
             Some((_, living)) => return Err(format!("incarnation {} begins while {living} lives", life.1)),
             None => {}
         }
         if self.must_restore && !has_parent {
             return Err(format!("incarnation {} begins empty, and the bucket holds the one before", life.1));
         }
-        (self.living, self.must_restore) = (Some(life), false);
+        (self.living, self.must_restore, self.may_begin_again) = (Some(life), false, false);
         Ok(true)
     }
 }

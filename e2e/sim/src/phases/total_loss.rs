@@ -4,7 +4,7 @@
 //! every disk is lost ─► what did the cluster promise? what does the bucket have? ─► a new incarnation ─► it must serve
 //! ```
 
-use super::{rollbacks, settle};
+use super::{rollbacks, setbacks, settle};
 use crate::{
     checkers::{restores, scratch_copy},
     faults,
@@ -40,6 +40,11 @@ pub(super) fn play(sim: &mut Simulation, losses: &[Loss]) -> Result<(), Violatio
         sim.heal();
         break_store(&sim.cx, &sim.cluster);
         faults::schedule(&mut sim.cx, loss.faults);
+        if let Some(setback) = loss.setback
+            && !setbacks::play(sim, setback)?
+        {
+            return Ok(());
+        }
         let begun = sim.cx.now();
         if let Some(stage) = loss.majority_restarts {
             restart_majority(sim, stage)?;

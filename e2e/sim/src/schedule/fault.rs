@@ -160,6 +160,9 @@ pub struct Loss {
     /// When a majority of a shard's members restarts, if the restore attaches first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub majority_restarts: Option<RestoreStage>,
+    /// What the restore loses, if operators run it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setback: Option<super::setback::Setback>,
     /// Whether the lost incarnation's claim of the path takes effect once more, after the restore.
     pub old_owner_returns: bool,
     /// What befalls the cluster once it is restored, while clients work with it.

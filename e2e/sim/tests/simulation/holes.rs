@@ -27,7 +27,15 @@ fn check(disaster: Disaster, retention_millis: Option<u64>) -> Result<Counts, Fa
         ..drawn.options.clone()
     };
     let work = Some(Work { micros: 1_000_000, faults: Vec::new() });
-    let loss = Loss { next_after_micros: None, faults: Vec::new(), before: None, majority_restarts: None, old_owner_returns: false, work };
+    let loss = Loss {
+        next_after_micros: None,
+        faults: Vec::new(),
+        before: None,
+        majority_restarts: None,
+        setback: None,
+        old_owner_returns: false,
+        work,
+    };
     let counts = played(&Run { options, faults: Vec::new(), losses: vec![loss], ..drawn }, "again: the same test")?.counts;
     Failure::unless(counts.disasters == 1 && counts.restored_tablets > 0, || format!("the run has skipped a phase: {counts:?}"))?;
     Ok(counts)

@@ -4,7 +4,7 @@
 
 use super::{judge, played};
 use strata_e2e::{failure::Failure, say::say};
-use strata_sim::{Amnesia, Counts, Disaster, Fault, Loss, Mishap, Options, RestoreStage, Run, Work};
+use strata_sim::{Amnesia, Casualty, Counts, Disaster, Fault, Loss, Mishap, Options, RestorePhase, RestoreStage, Run, Setback, Work};
 
 /// Number of runs of a family that are always played.
 const RUNS_MIN: usize = 2;
@@ -203,6 +203,7 @@ fn check_majority_restart(stage: RestoreStage) -> Result<(), Failure> {
             faults: Vec::new(),
             before: None,
             majority_restarts: Some(stage),
+            setback: None,
             old_owner_returns: false,
             work,
         };
@@ -222,4 +223,30 @@ fn operators_finish_a_restore_whose_majority_restarts_without_replicas() -> Resu
 #[test]
 fn operators_finish_a_restore_whose_majority_restarts_with_incomplete_replicas() -> Result<(), Failure> {
     [RestoreStage::Created, RestoreStage::Published].into_iter().try_for_each(check_majority_restart)
+}
+
+/// Plays one run for each phase, each with another seed.
+fn check_setbacks(casualty: Casualty) -> Result<(), Failure> {
+    use RestorePhase::{Claiming, Creating, Fetching, Joining, Published};
+    let is_calm = |of: &Options| !of.is_lost_amid && !of.loses_quorum && of.adds_archive_micros.is_none();
+    let runs = SEEDS.map(|seed| Run::by_operators(seed, true, None));
+    let runs = runs.filter(|run| is_small(run) && run.options.replicas == 3 && is_calm(&run.options));
+    for (phase, drawn) in [Joining, Fetching, Creating, Claiming, Published].into_iter().zip(runs) {
+        let work = Some(Work { micros: 1_000_000, faults: Vec::new() });
+        let losses = vec![Loss { setback: Some(Setback { phase, casualty }), work, ..Loss::default() }];
+        let run = Run { faults: Vec::new(), losses, options: Options { disaster: None, ..drawn.options }, ..drawn };
+        let about = format!("{casualty:?} lost while {phase:?}, {}", run.about);
+        Failure::unless(played(&run, &about)?.counts.setbacks == 1, || format!("the phase was not reached: {about}"))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_restore_outlasts_lost_volumes() -> Result<(), Failure> {
+    [Casualty::Volume, Casualty::Majority].into_iter().try_for_each(check_setbacks)
+}
+
+#[test]
+fn a_restore_outlasts_a_lost_machine_or_operator() -> Result<(), Failure> {
+    [Casualty::Machine, Casualty::Operator].into_iter().try_for_each(check_setbacks)
 }

@@ -102,6 +102,7 @@ pub(crate) fn draw_losses(options: &Options, swarm: &Swarm, rng: &mut Rng) -> Ve
             faults,
             before: None,
             majority_restarts: None,
+            setback: None,
             old_owner_returns,
             work: next_after_micros.is_none().then_some(work),
         }
