@@ -27,6 +27,7 @@ mod rollout;
 mod scale;
 mod schedules;
 mod serving;
+mod setbacks;
 mod splits;
 mod standby;
 mod tables;
@@ -85,6 +86,7 @@ const STORIES: &[&str] = &[
     "two_of_three_disks_are_lost_and_the_third_recovers",
     "machines_are_deleted_and_replaced_in_turn",
     "disks_are_lost_in_turn_and_the_cluster_is_restored",
+    "a_restore_outlasts_losses_in_each_phase",
     "damaged_volumes_are_repaired_under_load",
     "the_plugin_shows_a_cluster_and_backs_it_up",
     "a_standby_follows_from_afar_and_takes_over",
@@ -142,6 +144,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "machines_are_deleted_and_replaced_in_turn" => machines::machines_are_deleted_and_replaced_in_turn(world).await,
         "disks_are_lost_in_turn_and_the_cluster_is_restored" => lost_disks::disks_are_lost_in_turn_and_the_cluster_is_restored(world).await,
         "damaged_volumes_are_repaired_under_load" => damage::damaged_volumes_are_repaired_under_load(world).await,
+        "a_restore_outlasts_losses_in_each_phase" => setbacks::a_restore_outlasts_losses_in_each_phase(world).await,
         other => Err(Failure::broken(format!("no story is called {other}"))),
     }
 }
