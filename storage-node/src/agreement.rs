@@ -11,10 +11,12 @@
 //! The first byte tells them from an entry of commands ([`strata_kv::entry`]), whose version is below 128. `hlc` repeats the last that was handed out
 //! before: neither is a command. An agreement counts only if its number follows the last one; where two leaders proposed the same number,
 //! the first in the log wins, on every replica. A comparison's number is only its name, and nothing of it is kept in tablets.
+//!
+//! The upper half of the number of a cluster document or a checkpoint is its [`ArchiveEpoch`]. Document 0 of a later archive follows any number.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
-use strata_base::{Epoch, Hlc, PeerId, ShardId, StoreId};
+use strata_base::{ArchiveEpoch, Epoch, Hlc, PeerId, ShardId, StoreId};
 use strata_kv::entry::Entry;
 use strata_node_api::Catalog;
 
@@ -80,6 +82,13 @@ pub struct Agreed {
 }
 
 impl Agreed {
+    /// The document under its number in an archive; none if it belongs to another archive.
+    pub(crate) fn in_archive(&self, kind: AgreementKind, epoch: ArchiveEpoch) -> Option<Agreed> {
+        let (own, number) = ArchiveEpoch::split(self.number);
+        let counts = own == epoch || matches!(kind, AgreementKind::Catalog | AgreementKind::Closed);
+        counts.then(|| Agreed { number, document: self.document.clone() })
+    }
+
     /// The value of [`AgreementKind::key`].
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(8 + self.document.len());
@@ -172,6 +181,12 @@ pub enum LogEntry {
 }
 
 impl Agreement {
+    /// Whether it counts behind the last one of its kind.
+    pub(crate) fn follows(&self, last: Option<&Agreed>) -> bool {
+        let next = last.map_or(0, |last| last.number + 1);
+        self.number == next || (self.number > next && ArchiveEpoch::split(self.number).1 == 0)
+    }
+
     /// The bytes that go into the log.
     pub fn encode(&self) -> Bytes {
         encode(self.kind as u8, self.number, self.hlc, &self.document)
@@ -266,6 +281,16 @@ mod tests {
         }
         let longer = [&whole[..], b"{}"].concat();
         assert!(LogEntry::decode(longer.into()).is_err());
+    }
+
+    #[test]
+    fn a_later_archive_begins_at_zero_and_an_earlier_one_never_goes_on() {
+        let (kind, last) = (AgreementKind::Checkpoint, Agreed { number: ArchiveEpoch(5).qualify(3), document: Bytes::new() });
+        for (epoch, number, counts) in [(5, 4, true), (9, 0, true), (9, 4, false), (5, 0, false), (0, 0, false), (0, 4, false)] {
+            let next = Agreement { kind, number: ArchiveEpoch(epoch).qualify(number), hlc: Hlc::ZERO, document: Bytes::new() };
+            assert_eq!(next.follows(Some(&last)), counts, "document {number} of archive {epoch}");
+        }
+        assert_eq!([0, 5, 9].map(|epoch| last.in_archive(kind, ArchiveEpoch(epoch)).map(|agreed| agreed.number)), [None, Some(3), None]);
     }
 
     #[test]

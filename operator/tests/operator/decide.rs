@@ -497,6 +497,7 @@ fn archiving(words: &[&str]) -> ArchiveReport {
     };
     let problem = |class: &str| ObjectProblem { class: class.to_owned(), message: "the store refused".to_owned(), millis: 1, attempts: 1 };
     ArchiveReport {
+        epoch: Default::default(),
         is_published: claim == ClaimState::Taken,
         unpublished: None,
         is_registered: true,

@@ -194,6 +194,7 @@ fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
     let begun = backup::decide(at(5_000), &backup_of(None), Some(&seen)).status;
     let problem = ObjectProblem { class: "AccessDenied".to_owned(), message: "the key is unknown".to_owned(), millis: 1, attempts: 4 };
     let failing = ArchiveReport {
+        epoch: Default::default(),
         is_published: true,
         unpublished: None,
         is_registered: true,

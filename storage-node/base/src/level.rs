@@ -57,6 +57,8 @@ impl FeatureLevel {
     pub const SEGMENT_PINS: FeatureLevel = FeatureLevel(8);
     /// A forced recovery forks the archive of a child that no cluster document names yet.
     pub const RECOVERY_IN_SPLITS: FeatureLevel = FeatureLevel(8);
+    /// An incarnation may abandon its archive, and begin another one.
+    pub const NEW_ARCHIVES: FeatureLevel = FeatureLevel(8);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

@@ -25,6 +25,7 @@
 // Clippy reports `thread_local!` at the root of the crate, wherever it stands.
 #![cfg_attr(feature = "planted", expect(clippy::disallowed_macros, reason = "each thread of the simulation plays its own mutant"))]
 
+mod archive_epoch;
 mod hlc;
 mod id;
 mod level;
@@ -33,6 +34,7 @@ mod range;
 mod role;
 mod text;
 
+pub use archive_epoch::ArchiveEpoch;
 pub use hlc::{Hlc, rfc3339};
 pub use id::{Epoch, IncarnationId, ParseIdError, PeerId, ShardId, StoreId, TableId};
 pub use level::{FeatureLevel, UnsupportedLevel};

@@ -157,6 +157,8 @@ mistakes! {
     StaleOfferCovers = "stale-offer-covers",
     /// The archive that is added to a running cluster says that its shards began empty.
     AddedFromEmpty = "added-from-empty",
+    /// Replicas keep the positions of an abandoned archive.
+    AbandonedPositionsKept = "abandoned-positions-kept",
     /// The first cluster document of a child does not name its parent.
     ParentForgotten = "parent-forgotten",
     /// A restore begins from the oldest incarnation of a path, leaf or not.

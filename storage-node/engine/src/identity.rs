@@ -11,7 +11,7 @@ use std::{
     path::Path,
     sync::{Mutex, PoisonError},
 };
-use strata_base::{Epoch, FeatureLevel, IncarnationId, ShardId, StoreId, UnsupportedLevel};
+use strata_base::{ArchiveEpoch, Epoch, FeatureLevel, IncarnationId, ShardId, StoreId, UnsupportedLevel};
 
 const NAME: &str = "STORE";
 const COPY: &str = "STORE.copy";
@@ -40,6 +40,9 @@ pub struct Identity {
     /// Whether `cluster/0` of the incarnation was seen in the bucket.
     #[serde(default)]
     pub is_published: bool,
+    /// The epoch of `archive`. Builds that would mix it up with an abandoned one refuse the field.
+    #[serde(default, skip_serializing_if = "ArchiveEpoch::is_first")]
+    pub archive_epoch: ArchiveEpoch,
     /// The newest catalog of tables that the node has heard of, opaque to this room.
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub catalog: serde_json::Value,
@@ -79,6 +82,7 @@ impl Identity {
             directory,
             archive,
             is_published: false,
+            archive_epoch: ArchiveEpoch::default(),
             catalog,
             shards: None,
             quarantined: false,

@@ -3,7 +3,7 @@
 use crate::{Integrity, Member, Recovery, ShardOrigin, SplitWork, StreamReport, TablesReport};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
+use strata_base::{ArchiveEpoch, Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
 /// What a node says of itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +86,9 @@ pub struct Trust {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ArchiveReport {
+    /// The archive that this is about, as are the positions and checkpoints of the shards.
+    #[serde(default, skip_serializing_if = "ArchiveEpoch::is_first")]
+    pub epoch: ArchiveEpoch,
     /// Whether `cluster/0` of this incarnation reads back from the bucket. Until then a restored shard serves nobody.
     pub is_published: bool,
     /// The claim of a restore until then, from which an operator rebuilds a lost plan. Older nodes never report it.

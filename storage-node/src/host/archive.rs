@@ -59,6 +59,8 @@ pub(crate) struct Archiver {
     /// The memory that its transfers hold.
     reserved: Reservation,
     open: Option<Open>,
+    /// The archive that is opened once every loop has forgotten the abandoned one.
+    successor: Option<open::Successor>,
     restore: Option<Restore>,
     freezing: Freezing,
     backfill: Backfill,
@@ -91,6 +93,7 @@ impl Archiver {
             shares: Shares::of(account.capacity_bytes()),
             reserved: account.reserve(Purpose::Transfers),
             open: None,
+            successor: None,
             restore: None,
             freezing: Freezing::default(),
             backfill: Backfill::default(),

@@ -78,7 +78,8 @@ impl<T> Machine<T> {
             MachineId::Control => Core::Control(Box::new(Control::new(NodeState::clone(&node), history.clone()))),
             MachineId::Archiver => {
                 let settings = env.settings.tier.clone().expect("an archiver has a bucket");
-                Core::Archiver(Box::new(Archiver::new(settings, history.archive, &env.settings.memory)))
+                let memory = history.archive.of(node.identity.archive_epoch);
+                Core::Archiver(Box::new(Archiver::new(settings, memory, &env.settings.memory)))
             }
         };
         let (loops, clock) = (Loops::new(env.settings.loops), FollowingClock::new(&node.clock));

@@ -9,7 +9,7 @@ use strata_archive::{
     retention::Horizon,
     write::{log::Fence, ownership::Sighting},
 };
-use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId};
+use strata_base::{ArchiveEpoch, Epoch, Hlc, IncarnationId, PeerId, ShardId};
 use strata_engine::log::sync_history::SyncPoint;
 use strata_kv::pubsub::Publication;
 use strata_node_api::{Catalog, Checkpointing, SplitPoint};
@@ -106,6 +106,13 @@ pub enum PeerMessage {
         /// Those of the question that the sender leads.
         led: Vec<Led>,
     },
+    /// A message about a later archive than the first. Nodes that have another archive open must not act on it.
+    OfArchive {
+        /// The sender's archive.
+        epoch: ArchiveEpoch,
+        /// Gossip, an archived position, or a message between archivers.
+        message: Box<PeerMessage>,
+    },
     /// A shard is archived this far, says its leader.
     Archived {
         /// The shard.
@@ -177,6 +184,28 @@ pub enum PeerMessage {
         /// All of it.
         catalog: Arc<Catalog>,
     },
+}
+
+impl PeerMessage {
+    /// The message as one about this archive.
+    #[must_use]
+    pub fn of_archive(self, epoch: ArchiveEpoch) -> PeerMessage {
+        if epoch.is_first() { self } else { PeerMessage::OfArchive { epoch, message: Box::new(self) } }
+    }
+
+    /// The inverse of [`PeerMessage::of_archive`].
+    pub(crate) fn split_epoch(self) -> (ArchiveEpoch, PeerMessage) {
+        match self {
+            PeerMessage::OfArchive { epoch, message } => (epoch, *message),
+            message => (ArchiveEpoch::default(), message),
+        }
+    }
+
+    /// The bare message, if it is about this archive.
+    pub(crate) fn in_archive(self, epoch: ArchiveEpoch) -> Option<PeerMessage> {
+        let (own, message) = self.split_epoch();
+        (own == epoch).then_some(message)
+    }
 }
 
 /// The latest syncs that a node knows of, by which a volume that was rolled back is found out.

@@ -93,6 +93,7 @@ impl Placement {
 
     /// Each loop answers its part of a question. Rounds of different loops may have one number: the shard leads an answer to the one that asked.
     fn dispatch_message(&self, message: PeerMessage, mut give: impl FnMut(MachineId, PeerMessage)) {
+        let (epoch, message) = message.split_epoch();
         match message {
             PeerMessage::Raft { shard, .. } => {
                 give(self.shards.get(&shard).map_or(MachineId::Control, |number| MachineId::Loop(*number)), message)
@@ -100,8 +101,8 @@ impl Placement {
             PeerMessage::Received { shard, .. }
             | PeerMessage::Health(HealthNotice { shard, .. })
             | PeerMessage::History(HistoryCheck { shard, .. })
-            | PeerMessage::Gone { shard, .. }
-            | PeerMessage::Archived { shard, .. } => give(MachineId::Loop(self.loop_of(shard)), message),
+            | PeerMessage::Gone { shard, .. } => give(MachineId::Loop(self.loop_of(shard)), message),
+            PeerMessage::Archived { shard, .. } => give(MachineId::Loop(self.loop_of(shard)), message.of_archive(epoch)),
             PeerMessage::Confirm { round, leads } => {
                 self.split(leads, |lead| lead.shard, |to, leads| give(to, PeerMessage::Confirm { round, leads }))
             }
@@ -116,7 +117,7 @@ impl Placement {
             }
 
             PeerMessage::Gossip { .. } => {
-                give(MachineId::Archiver, message.clone());
+                give(MachineId::Archiver, message.clone().of_archive(epoch));
                 give(MachineId::Control, message);
             }
             PeerMessage::Standing { .. } | PeerMessage::Tables { .. } | PeerMessage::Catalog { .. } | PeerMessage::SplitMade { .. } => {
@@ -126,7 +127,8 @@ impl Placement {
             | PeerMessage::Fenced(_)
             | PeerMessage::VolumesBehind { .. }
             | PeerMessage::CheckpointAsk { .. }
-            | PeerMessage::CheckpointAnswer { .. } => give(MachineId::Archiver, message),
+            | PeerMessage::CheckpointAnswer { .. } => give(MachineId::Archiver, message.of_archive(epoch)),
+            PeerMessage::OfArchive { .. } => unreachable!("a message has one epoch"),
             // The shell gives these to its subscribers.
             PeerMessage::Published(_) | PeerMessage::PublishedIn { .. } => {}
         }

@@ -105,6 +105,7 @@ impl<T> ShardTurn<'_, T> {
     /// Takes events, and lets the touched replicas work until nothing follows any more.
     pub(super) fn run(&mut self, events: impl Iterator<Item = Event<T>>) {
         memory::begin_turn(&mut self.cx);
+        self.follow_archive_epoch();
         self.cx.shared.touched.append(&mut self.cx.shared.preempted);
         events.for_each(|event| self.on_event(event));
         loop {
@@ -126,6 +127,7 @@ impl<T> ShardTurn<'_, T> {
             gone: self.gone.clone(),
             node_version: self.cx.node.version,
             archive_version: self.cx.archive.version,
+            archive_epoch: self.cx.shared.archive_epoch,
             heard: self.cx.shared.heard.clone(),
             usage: self.usage(),
         }

@@ -221,6 +221,7 @@ fn shard_report() -> ShardReport {
 fn report() -> Report {
     let state = RestoreState::Failed { class: "Damaged".to_owned(), message: "an object is not what was put".to_owned() };
     let archive = ArchiveReport {
+        epoch: Default::default(),
         is_published: true,
         unpublished: None,
         is_registered: true,

@@ -181,7 +181,8 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
         Envelope { from: 101, to: 102, messages: messages.into_iter().map(wire::to_wire).collect() }.encode_to_vec()
     };
     let all = ("all", envelope(kinds.iter().map(|(_, message)| message.clone()).collect()));
-    kinds.into_iter().map(|(name, message)| (name, envelope(vec![message]))).chain([all]).collect()
+    let later = PeerMessage::CheckpointAsk { shard, number: 3, min_index: 40 }.of_archive(strata_base::ArchiveEpoch(1_700_000_000));
+    kinds.into_iter().chain([("of_archive", later)]).map(|(name, message)| (name, envelope(vec![message]))).chain([all]).collect()
 }
 
 fn forward_request_samples() -> Vec<(&'static str, Vec<u8>)> {

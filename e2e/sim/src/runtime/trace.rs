@@ -42,6 +42,7 @@ impl Trace {
                     led.iter().for_each(|led| self.note((led.shard.0, led.term, led.committed)));
                 }
                 PeerMessage::ArchiveEnds { ends } => ends.iter().for_each(|(shard, end)| self.note((shard.0, end.index, end.term))),
+                PeerMessage::OfArchive { message, .. } => self.note_messages(std::slice::from_ref(&**message)),
                 PeerMessage::Fenced(fence) => self.note(*fence),
                 PeerMessage::VolumesBehind { archived_until_ms } => self.note(*archived_until_ms),
                 PeerMessage::CheckpointAsk { shard, number, .. } | PeerMessage::CheckpointAnswer { shard, number, .. } => {

@@ -88,6 +88,7 @@ impl Process<'_> {
             problem: None,
         });
         report.archive = self.disk.claim.as_ref().map(|_| ArchiveReport {
+            epoch: Default::default(),
             is_published: self.disk.is_published,
             unpublished: None,
             is_registered: self.disk.is_published,

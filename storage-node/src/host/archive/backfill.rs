@@ -199,7 +199,7 @@ impl Archiver {
             let problem = self.backfill.problem(shard).map(problem_of);
             return Some(SourceNeed::Files { absent_bytes: attachment.absent_bytes(), total_bytes: attachment.total_bytes(), problem });
         }
-        self.open.as_ref()?.first.parent.as_ref().filter(|_| replica.is_serving() && replica.last_split().is_none())?;
+        self.open.as_ref().filter(|open| open.may_have_source() && replica.is_serving() && replica.last_split().is_none())?;
         if !self.has_checkpoint(cx, shard) {
             return Some(SourceNeed::Checkpoint);
         }

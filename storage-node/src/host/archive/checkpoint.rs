@@ -303,7 +303,7 @@ impl Archiver {
             if keeper == own {
                 self.on_checkpoint_ask(cx, own, shard, number, min_index);
             } else {
-                cx.env.queue_message(keeper, PeerMessage::CheckpointAsk { shard, number, min_index });
+                cx.env.queue_message(keeper, PeerMessage::CheckpointAsk { shard, number, min_index }.of_archive(self.state.memory.epoch));
             }
         }
     }

@@ -20,6 +20,7 @@ use strata_node_api::{Answer, OrderKind};
 
 impl Archiver {
     pub(crate) fn run<T>(&mut self, cx: &mut ArchiveContext<'_, T>, events: impl Iterator<Item = Event<T>>) {
+        self.open_successor(cx);
         self.step_told(cx);
         events.for_each(|event| self.on_event(cx, event));
         self.step_told(cx);
@@ -106,6 +107,7 @@ impl Archiver {
     }
 
     fn on_message<T>(&mut self, cx: &mut ArchiveContext<'_, T>, store: StoreId, message: PeerMessage) {
+        let Some(message) = message.in_archive(self.state.memory.epoch) else { return };
         match message {
             PeerMessage::ArchiveEnds { ends } => self.note_ends(ends.into_iter().collect()),
             PeerMessage::VolumesBehind { archived_until_ms } => self.volumes_are_behind(cx, archived_until_ms),

@@ -177,7 +177,7 @@ impl Archiver {
             return;
         };
         let now_ms = cx.env.now.monotonic_ms;
-        let is_restored = self.open.as_ref().is_some_and(|open| open.first.parent.is_some());
+        let is_restored = self.open.as_ref().is_some_and(|open| open.may_have_source());
         let is_added = self.open.as_ref().is_some_and(|open| open.first.added_at().is_some());
         let freezing = &mut self.freezing;
         freezing

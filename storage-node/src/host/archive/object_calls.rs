@@ -36,6 +36,15 @@ impl ObjectCalls {
         self.under_way.get(&id).map(|(machine, _)| *machine)
     }
 
+    /// Drops the requests for an abandoned archive, and ignores their answers.
+    pub(super) fn abandon(&mut self) {
+        use Requester::{Backfill, Fetch, Plan, Recovery, Thaw};
+        let goes_on = |machine: &Requester| matches!(machine, Plan(_) | Fetch(_) | Backfill(_) | Recovery(_) | Thaw(..));
+        self.under_way.retain(|_, (machine, _)| goes_on(machine));
+        self.waiting.retain(|(machine, _)| goes_on(machine));
+        self.refused.clear();
+    }
+
     fn has_shared_permit(&self, requests_max: usize) -> bool {
         self.under_way.len() < requests_max.min(limits::OBJECT_REQUESTS_MAX - limits::OBJECT_REQUESTS_RESERVED)
     }
@@ -79,7 +88,7 @@ impl Archiver {
         self.send_waiting_calls(cx);
     }
 
-    fn send_waiting_calls<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+    pub(super) fn send_waiting_calls<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let may_write = self.may_write_objects();
         let is_waking = self.open.as_ref().is_some_and(|open| open.archive.is_waking(cx.env.now_ms));
         while self.calls.has_shared_permit(self.shares.requests)

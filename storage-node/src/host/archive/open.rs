@@ -1,17 +1,23 @@
 //! Opens the archive of a cluster, and holds what exists only from then on.
+//!
+//! A claim with a higher [`ArchiveEpoch`] abandons the open archive:
+//!
+//! ```text
+//! control stores the epoch ─► the archiver closes ─► each loop forgets its positions ─► the archiver opens the new one, as one that is added
+//! ```
 
 use super::{
     Archiver, checkpoint::Checkpoints, context::ArchiveContext, log::LogWanted, publish::Publication, retention::Retaining,
     rollback_check::Ends,
 };
-use crate::host::{Effect, HostEvent};
+use crate::host::{Effect, HostEvent, archive_state::ArchiveState};
 use std::{collections::BTreeMap, sync::Arc};
 use strata_archive::{
     format::{documents::ClusterDocument, layout::LifeId},
     write::log::{Archive, ArchiveEvent, ArchiveMemory, ArchiveSettings, Fence, Position},
 };
 use strata_base::{
-    ShardId,
+    ArchiveEpoch, ShardId,
     planted::{Mistake, planted},
 };
 use strata_node_api::{ArchiveClaim, ClaimState};
@@ -39,7 +45,18 @@ pub(crate) struct Open {
     pub(super) read_to: BTreeMap<ShardId, Position>,
 }
 
+/// The order for an archive that replaces an abandoned one.
+pub(super) struct Successor {
+    claim: ArchiveClaim,
+    first: Arc<ClusterDocument>,
+}
+
 impl Open {
+    /// Whether cold values may lie in the source of a restore. A new archive does not say whether its cluster was restored.
+    pub(super) fn may_have_source(&self) -> bool {
+        self.first.parent.is_some() || !self.first.archive_epoch().is_first()
+    }
+
     /// Whether this process has checked that its object store holds the cluster's archive.
     pub(super) fn may_write(&self) -> bool {
         self.archive.may_write() || (planted(Mistake::GossipOpensStore) && self.is_registered)
@@ -75,6 +92,11 @@ impl Archiver {
     /// Opens the archive, by order or because an earlier life was ordered to.
     pub(super) fn open_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, claim: ArchiveClaim, first: Arc<ClusterDocument>) {
         if self.open.as_ref().is_some_and(|open| open.claim == claim) {
+            return;
+        }
+        if first.archive_epoch() > self.state.memory.epoch || self.successor.is_some() {
+            self.abandon_archive(cx, first.archive_epoch());
+            self.successor = Some(Successor { claim, first });
             return;
         }
 
@@ -121,6 +143,30 @@ impl Archiver {
         }
     }
 
+    /// Forgets all about the open archive, also its fence. Loads, and reads of other archives, go on.
+    fn abandon_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, epoch: ArchiveEpoch) {
+        let shards: Vec<ShardId> = cx.shards.statuses().map(|replica| replica.shard).collect();
+        shards.into_iter().for_each(|shard| self.end_job(cx, shard));
+        if self.open.take().is_some_and(|open| open.logged_fence.is_some()) {
+            cx.env.effects.push(Effect::Log(HostEvent::FenceChanged(None)));
+        }
+        self.calls.abandon();
+        self.send_waiting_calls(cx);
+        (self.freezing, self.copy_check, self.hole_watch, self.lives, self.postponed) = Default::default();
+        let ArchiveState { version, memory, restoring, .. } = std::mem::take(&mut self.state);
+        self.state = ArchiveState { version, memory: memory.of(epoch), restoring, is_incomplete: true, ..ArchiveState::default() };
+        cx.env.post.announce_state();
+    }
+
+    /// Runs after the mail, whose feed may be older than the statuses of the loops.
+    pub(super) fn open_successor<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let epoch = self.state.memory.epoch;
+        if let Some(next) = self.successor.take_if(|_| cx.shards.all().iter().all(|status| status.archive_epoch == epoch)) {
+            self.open_archive(cx, next.claim, next.first);
+            cx.env.post.announce_state();
+        }
+    }
+
     /// Tells the shard loops and control at once of a new fence, a new last upload, or an incomplete bucket.
     pub(super) fn update_memory<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
         let Some(open) = &mut self.open else { return };
@@ -135,7 +181,8 @@ impl Archiver {
             self.copy_check = None;
         }
         let is_copy = known.is_copy || is_missing || known.endpoint.is_some_and(|last| last != endpoint);
-        let memory = ArchiveMemory { last_object: open.archive.last_object(), fence, endpoint: Some(endpoint), is_copy };
+        let memory =
+            ArchiveMemory { last_object: open.archive.last_object(), fence, endpoint: Some(endpoint), is_copy, epoch: known.epoch };
         let restorable = self.copy_check.as_ref().map(|(_, check)| check.restorable().clone()).unwrap_or_default();
         if std::mem::replace(&mut open.logged_fence, fence) != fence {
             cx.env.effects.push(Effect::Log(HostEvent::FenceChanged(fence)));

@@ -57,6 +57,7 @@ impl Archiver {
             attempts: problem.attempts,
         });
         let report = ArchiveReport {
+            epoch: self.state.memory.epoch,
             is_published: cx.node.identity.is_published,
             unpublished: (open.first.parent.is_some() && !cx.node.identity.is_published).then(|| Box::new(open.claim.clone())),
             is_registered: open.is_registered,

@@ -29,7 +29,10 @@ impl Control {
                 let ticks_ago = cx.env.now.monotonic_ms.saturating_sub(*heard_ms) / cx.env.settings.tick_millis;
                 self.note_heard(*store, cx.env.tick.saturating_sub(ticks_ago));
             }
-        } else if cx.archive.is_published && !self.state.identity.is_published {
+        } else if cx.archive.is_published
+            && !self.state.identity.is_published
+            && cx.archive.memory.epoch == self.state.identity.archive_epoch
+        {
             self.store_identity(cx, |identity| identity.is_published = true);
         }
     }

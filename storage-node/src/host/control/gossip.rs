@@ -21,10 +21,11 @@ impl Control {
         }
         for store in self.state.others() {
             if let Some(news) = news {
-                cx.env.queue_message(store, news.clone());
+                cx.env.queue_message(store, news.clone().of_archive(cx.archive.memory.epoch));
             }
             let (routes, ArchiveGossip { registered, sighting, horizon, log_objects }) = (routes.clone(), archive.clone());
-            cx.env.queue_message(store, PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects });
+            let gossip = PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects };
+            cx.env.queue_message(store, gossip.of_archive(cx.archive.memory.epoch));
             let syncs = self.sync_gossip(cx, store);
             cx.env.queue_message(store, PeerMessage::Standing { time_ms, led: led.clone(), syncs });
         }

@@ -179,7 +179,13 @@ impl Control {
         self.adopt_catalog(cx, first_catalog(&first).into());
         let value = serde_json::to_value(&claim).expect("a claim is plain data");
         if self.state.identity.archive != value {
-            self.store_identity(cx, |identity| identity.archive = value);
+            self.store_identity(cx, |identity| {
+                if identity.archive_epoch != first.archive_epoch() {
+                    (identity.archive_epoch, identity.is_published) = (first.archive_epoch(), false);
+                    identity.format = identity.format.max(strata_base::FeatureLevel::NEW_ARCHIVES.0);
+                }
+                identity.archive = value;
+            });
         }
         cx.env.post.archive_task(ArchiveTask::Open { ticket, claim, first: Arc::new(first) });
         Ok(())
@@ -195,6 +201,9 @@ impl Control {
             .map_err(|error| format!("claim.document is no cluster document: {error}"))?;
         if (&first.cluster, first.incarnation, first.number) != (&membership.cluster, membership.incarnation, 0) {
             return Err("claim.document is not cluster/0 of this cluster and incarnation: plan again".to_owned());
+        }
+        if first.archive_epoch() < self.state.identity.archive_epoch {
+            return Err("claim.document is of an archive that was abandoned: plan again".to_owned());
         }
         Ok(first)
     }

@@ -18,7 +18,7 @@ use crate::{
 use bytes::Bytes;
 use strata_archive::{Entry, format::log_object::LogPlace, write::log::Position};
 use strata_base::{
-    Hlc, ShardId,
+    ArchiveEpoch, Hlc, ShardId,
     planted::{Mistake, planted},
 };
 use strata_raft_group::{Committed, Payload};
@@ -69,13 +69,21 @@ impl ArchiveProgress {
         ArchiveProgress { archived, ..ArchiveProgress::default() }
     }
 
-    /// The archived index, and its anchor.
-    pub(super) fn anchor_record(&self) -> Option<Bytes> {
-        Some(self.archived.index.to_be_bytes().into_iter().chain(self.anchor?.to_bytes()).collect())
+    /// The archived index (8 bytes), its anchor (24) if it has one, and the epoch (4) unless it is the first.
+    pub(super) fn anchor_record(&self, epoch: ArchiveEpoch) -> Option<Bytes> {
+        let (anchor, epoch) = (self.anchor.map(LogPlace::to_bytes), (!epoch.is_first()).then_some(epoch.0.to_be_bytes()));
+        let rest: Vec<u8> = anchor.into_iter().flatten().chain(epoch.into_iter().flatten()).collect();
+        (!rest.is_empty()).then(|| self.archived.index.to_be_bytes().into_iter().chain(rest).collect())
     }
 
-    /// Ignores the anchor of an earlier position: older builds move the position, and leave this record.
-    pub(super) fn load_anchor(&mut self, record: &[u8]) {
+    /// Forgets a position in another archive than that of `epoch`. Ignores the anchor of an earlier position: older builds move the position,
+    /// and leave this record.
+    pub(super) fn load_anchor(&mut self, record: &[u8], epoch: ArchiveEpoch) {
+        let (record, stored) = record.split_at(record.len() / 8 * 8);
+        if <[u8; 4]>::try_from(stored).map_or(0, u32::from_be_bytes) != epoch.0 {
+            *self = ArchiveProgress::default();
+            return;
+        }
         let current = record.split_first_chunk::<8>().filter(|(index, _)| u64::from_be_bytes(**index) >= self.archived.index);
         self.anchor = current.and_then(|(_, anchor)| LogPlace::from_bytes(Bytes::copy_from_slice(anchor)));
     }
@@ -131,6 +139,17 @@ pub(super) fn advance_step<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_,
 }
 
 impl<T> ShardTurn<'_, T> {
+    /// Forgets all positions once the archiver has abandoned their archive. It runs after the mail, which may hold tasks of that archive.
+    pub(super) fn follow_archive_epoch(&mut self) {
+        if self.cx.archive.memory.epoch > self.cx.shared.archive_epoch {
+            self.cx.shared.archive_epoch = self.cx.archive.memory.epoch;
+            if !planted(Mistake::AbandonedPositionsKept) {
+                self.replicas.values_mut().for_each(|replica| replica.archive = ArchiveProgress::default());
+            }
+            self.cx.env.post.announce_state();
+        }
+    }
+
     /// The shard is archived this far: its log may be cut, and the other members shall know.
     pub(crate) fn note_archived(&mut self, shard: ShardId, position: Position, anchor: Option<LogPlace>) {
         let Some(replica) = self.replicas.get_mut(&shard).filter(|replica| replica.archive.archived.index <= position.index) else {
@@ -145,7 +164,8 @@ impl<T> ShardTurn<'_, T> {
         let members = replica.descriptor.iter().flat_map(|descriptor| &descriptor.stores).map(|(_, store)| *store);
         let others: Vec<_> = members.filter(|store| *store != own).collect();
         for store in others {
-            self.cx.env.queue_message(store, PeerMessage::Archived { shard, index: position.index, hlc: position.hlc, anchor });
+            let message = PeerMessage::Archived { shard, index: position.index, hlc: position.hlc, anchor };
+            self.cx.env.queue_message(store, message.of_archive(self.cx.shared.archive_epoch));
         }
     }
 
@@ -229,9 +249,23 @@ mod tests {
     fn the_stored_anchor_keeps_its_format() {
         const RECORD: &[u8] = b"\0\0\0\0\0\0\0\x28\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x09\0\0\0\0\0\0\0\x03";
         let mut progress = ArchiveProgress::at(Position { index: 40, hlc: Hlc::ZERO });
-        progress.load_anchor(RECORD);
+        progress.load_anchor(RECORD, ArchiveEpoch(0));
         assert_eq!(progress.anchor, Some(LogPlace { incarnation: IncarnationId(2), life: LifeId(9), seq: 3 }));
-        assert_eq!((LogState::Anchor as u8, progress.anchor_record().as_deref()), (6, Some(RECORD)));
+        assert_eq!((LogState::Anchor as u8, progress.anchor_record(ArchiveEpoch(0)).as_deref()), (6, Some(RECORD)));
+    }
+
+    #[test]
+    fn a_stored_position_counts_only_in_its_own_archive() {
+        let position = Position { index: 40, hlc: Hlc::ZERO };
+        assert_eq!(ArchiveProgress::at(position).anchor_record(ArchiveEpoch(7)).as_deref(), Some(&b"\0\0\0\0\0\0\0\x28\0\0\0\x07"[..]));
+        for anchor in [None, Some(LogPlace { incarnation: IncarnationId(2), life: LifeId(9), seq: 3 })] {
+            for (stored, expected) in [(0, (0, None)), (6, (0, None)), (7, (40, anchor))] {
+                let record = ArchiveProgress { anchor, ..ArchiveProgress::at(position) }.anchor_record(ArchiveEpoch(stored));
+                let mut progress = ArchiveProgress::at(position);
+                progress.load_anchor(&record.unwrap_or_default(), ArchiveEpoch(7));
+                assert_eq!((progress.archived.index, progress.anchor), expected);
+            }
+        }
     }
 
     #[test]
@@ -241,11 +275,11 @@ mod tests {
         let (mut host, shard) = host_over(vec![(LogState::Replica, here.encode())]);
         let anchor = Some(LogPlace { incarnation: IncarnationId(2), life: LifeId(9), seq: 3 });
         host.shards().on_archived(shard, Position { index: 40, hlc: Hlc::ZERO }, anchor);
-        let (restarted, _) = host_over(host.first_loop().replicas[&shard].records());
+        let (restarted, _) = host_over(host.first_loop().replicas[&shard].records(ArchiveEpoch(0)));
         assert_eq!(restarted.first_loop().replicas[&shard].archive.anchor, anchor);
 
         // A leader of an older build moves the position.
-        let stale = host.first_loop().replicas[&shard].archive.anchor_record().expect("it has an anchor");
+        let stale = host.first_loop().replicas[&shard].archive.anchor_record(ArchiveEpoch(0)).expect("it has an anchor");
         host.shards().on_archived(shard, Position { index: 41, hlc: Hlc::ZERO }, None);
         assert_eq!(host.first_loop().replicas[&shard].archive.anchor, None);
         let record = host.first_loop().replicas[&shard].record().encode();

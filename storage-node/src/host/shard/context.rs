@@ -16,7 +16,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
-use strata_base::{ShardId, StoreId, TableId};
+use strata_base::{ArchiveEpoch, ShardId, StoreId, TableId};
 use strata_engine::tablet::{CachedTablet, Tablet};
 use strata_kv::{notifications::Notifications, pubsub::Publication, record::Prefix};
 use strata_node_api::TableState;
@@ -48,6 +48,8 @@ pub(super) struct Shared<T> {
     pub(super) follower_reads: FollowerReads,
     /// Whether the log that waits for the archive had reached its bound at the last tick.
     pub(super) is_log_at_bound: bool,
+    /// The archive that the positions of its replicas are about.
+    pub(super) archive_epoch: ArchiveEpoch,
     /// The last generation of tablets that this process has removed, and whose files may still be there.
     pub(super) generations_gone: BTreeMap<ShardId, u64>,
     /// What clients want to hear of changes to keys.
@@ -75,6 +77,7 @@ impl<T> Shared<T> {
             barrier_round: BarrierRound::default(),
             follower_reads: FollowerReads::of_life(life),
             is_log_at_bound: false,
+            archive_epoch: ArchiveEpoch::default(),
             generations_gone: BTreeMap::new(),
             notifications: Notifications::NONE,
             others: Usage::default(),
@@ -125,7 +128,7 @@ impl<T> LoopContext<'_, T> {
 
     /// Whether a shard must not serve yet: it continues a parent, and `cluster/0`, which says up to where, was not seen in the bucket.
     pub(super) fn awaits_publication(&self) -> bool {
-        self.archive.has_parent() && !self.node.identity.is_published
+        self.archive.has_parent() && !self.node.identity.is_published && self.node.identity.archive_epoch.is_first()
     }
 
     /// After which time the values of a shard are old, in milliseconds, where they move at all.

@@ -78,7 +78,11 @@ impl<T> ShardTurn<'_, T> {
             PeerMessage::Confirmed { round, leads } => self.on_confirmed(store, round, &leads),
             PeerMessage::AskCommitted { round, shards } => self.on_ask_committed(store, round, shards),
             PeerMessage::Committed { round, led } => self.on_committed(round, &led),
-            PeerMessage::Archived { shard, index, hlc, anchor } => self.on_archived(shard, Position { index, hlc }, anchor),
+            PeerMessage::Archived { .. } | PeerMessage::OfArchive { .. } => {
+                if let Some(PeerMessage::Archived { shard, index, hlc, anchor }) = message.in_archive(self.cx.shared.archive_epoch) {
+                    self.on_archived(shard, Position { index, hlc }, anchor);
+                }
+            }
             _ => unreachable!("the placement gives a shard loop no other message"),
         }
     }

@@ -150,7 +150,8 @@ impl<T> ShardTurn<'_, T> {
         replica.generation = FIRST_GENERATION;
         replica.descriptor = Some(descriptor);
 
-        let states = vec![(LogState::Replica, replica.record().encode()), (LogState::HardState, hard_state.encode())];
+        let mut states = replica.records(self.cx.shared.archive_epoch);
+        states.push((LogState::HardState, hard_state.encode()));
         self.cx.append(ReplicaBatch { shard, states, ..ReplicaBatch::default() }, true);
         self.cx.write_log();
         replica.learn_own_route(&mut self.cx);

@@ -26,7 +26,7 @@ use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_archive::{restore::cost::Backlog, write::log::Position};
 use strata_base::{
-    ShardId, SlotRange,
+    ArchiveEpoch, ShardId, SlotRange,
     planted::{Mistake, planted},
 };
 use strata_engine::{
@@ -135,7 +135,7 @@ impl<T> Replica<T> {
             applied: self.applied,
             last_write: self.last_write,
             backlog: self.backlog,
-            agreed: self.agreed.clone(),
+            agreed: self.agreed.iter().filter_map(|(kind, last)| Some((*kind, last.in_archive(*kind, cx.shared.archive_epoch)?))).collect(),
             archived: self.archive.archived(),
             anchor: self.archive.anchor,
             closed: self.archive.closed(),
@@ -154,8 +154,8 @@ impl<T> Replica<T> {
     }
 
     /// The record, with the anchor of its archived position.
-    pub(super) fn records(&self) -> Vec<(LogState, Bytes)> {
-        let anchor = self.archive.anchor_record().map(|record| (LogState::Anchor, record));
+    pub(super) fn records(&self, epoch: ArchiveEpoch) -> Vec<(LogState, Bytes)> {
+        let anchor = self.archive.anchor_record(epoch).map(|record| (LogState::Anchor, record));
         [(LogState::Replica, self.record().encode())].into_iter().chain(anchor).collect()
     }
 

@@ -48,6 +48,8 @@ fn read_record(log: &ReadOnlyLog, shard: ShardId) -> Result<Option<ReplicaRecord
 impl<T> ShardTurn<'_, T> {
     /// Opens the replicas of this loop.
     pub(crate) fn open_replicas(&mut self, tablets: &dyn TabletStore) -> Result<(), EngineError> {
+        let epoch = self.cx.node.identity.archive_epoch;
+        self.cx.shared.archive_epoch = epoch;
         let (placement, number) = (&self.cx.node.placement, self.cx.shared.number);
         for shard in self.cx.env.log.shards().into_iter().filter(|shard| placement.loop_of(*shard) == number) {
             let Some(record) = read_record(&self.cx.env.log, shard)? else { continue };
@@ -64,7 +66,7 @@ impl<T> ShardTurn<'_, T> {
                     let mut replica = self.cx.open_replica(tablets, shard, peer, generation, (truncated_index, truncated_term))?;
                     replica.archive = ArchiveProgress::at(Position { index: archived_index, hlc: archived_hlc });
                     divergence::load(&mut replica, &self.cx);
-                    replica.archive.load_anchor(&self.cx.env.log.state(shard, LogState::Anchor).unwrap_or_default());
+                    replica.archive.load_anchor(&self.cx.env.log.state(shard, LogState::Anchor).unwrap_or_default(), epoch);
                     // What it pledged before it stopped is forgotten.
                     if !planted(Mistake::PledgeForgotten) {
                         replica.pledge_until(self.cx.env.now.monotonic_ms + self.cx.env.settings.pledge_millis);

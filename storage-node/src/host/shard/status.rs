@@ -23,7 +23,7 @@ use strata_archive::{
     restore::cost::Backlog,
     write::log::Position,
 };
-use strata_base::{Hlc, PeerId, ShardId, StoreId};
+use strata_base::{ArchiveEpoch, Hlc, PeerId, ShardId, StoreId};
 use strata_engine::tablet::Tablet;
 use strata_node_api::{Catalog, Recovery, SplitWork};
 
@@ -38,6 +38,8 @@ pub(crate) struct LoopStatus {
     /// The versions of the states of control and the archiver that it acts on.
     pub(crate) node_version: u64,
     pub(crate) archive_version: u64,
+    /// The archive that the positions and documents of its replicas belong to.
+    pub(crate) archive_epoch: ArchiveEpoch,
     /// When it last heard each other node, in monotonic milliseconds.
     pub(crate) heard: BTreeMap<StoreId, u64>,
     pub(crate) usage: Usage,

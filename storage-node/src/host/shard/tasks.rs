@@ -119,6 +119,7 @@ impl<T> ShardTurn<'_, T> {
                 None => refused(RefusalClass::NotLeader, "this node does not lead the first shard"),
             }),
             Proposal::Document { kind, number, document } => {
+                let number = self.cx.shared.archive_epoch.qualify(number);
                 let taken_in = led_in.filter(|_| self.propose_agreement(shard, kind, number, document));
                 self.cx.feed(Feed::Proposed { shard, kind, term, taken_in });
             }

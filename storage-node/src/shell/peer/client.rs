@@ -249,7 +249,8 @@ impl Outgoing {
         let (mut envelope, mut bytes) = (Vec::new(), 0);
         while bytes < limits::ENVELOPE_BYTES_MAX.min(self.window_bytes / 2) {
             if let Some(message) = self.taken.pop_front() {
-                bytes += match &message {
+                let bare = if let PeerMessage::OfArchive { message, .. } = &message { &**message } else { &message };
+                bytes += match bare {
                     PeerMessage::Raft { bytes, .. } | PeerMessage::CheckpointAnswer { answer: KeeperAnswer::Offer(bytes), .. } => {
                         bytes.len()
                     }

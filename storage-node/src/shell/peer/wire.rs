@@ -15,7 +15,7 @@ use strata_archive::{
     retention::Horizon,
     write::log::Fence,
 };
-use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
+use strata_base::{ArchiveEpoch, Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
 use strata_engine::log::sync_history::SyncPoint;
 use strata_kv::{ErrorReply, Reply, RequestId, pubsub::Publication, reply_codec};
 use strata_node_api::SplitPoint;
@@ -26,6 +26,7 @@ const WALL_MS_END: u64 = 1 << 48;
 /// A message, for the wire.
 pub fn to_wire(message: PeerMessage) -> proto::Message {
     let kind = match message {
+        PeerMessage::OfArchive { epoch, message } => return proto::Message { archive_epoch: epoch.0, ..to_wire(*message) },
         PeerMessage::Raft { shard, from, to, bytes } => Kind::Raft(proto::Raft { shard: shard.0, from: from.0, to: to.0, message: bytes }),
         PeerMessage::Gone { shard, peer, epoch } => Kind::Gone(proto::Gone { shard: shard.0, peer: peer.0, epoch: epoch.0 }),
         PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects } => {
@@ -88,12 +89,16 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
             Kind::Catalog(proto::Catalog { incarnation: incarnation.0, json })
         }
     };
-    proto::Message { kind: Some(kind) }
+    proto::Message { archive_epoch: 0, kind: Some(kind) }
 }
 
 /// A message from the wire; `None` for one that this build does not know or that makes no sense, which counts as lost.
 pub fn from_wire(message: proto::Message) -> Option<PeerMessage> {
-    Some(match message.kind? {
+    Some(kind_from_wire(message.kind?)?.of_archive(ArchiveEpoch(message.archive_epoch)))
+}
+
+fn kind_from_wire(kind: Kind) -> Option<PeerMessage> {
+    Some(match kind {
         Kind::Raft(raft) => {
             PeerMessage::Raft { shard: ShardId(raft.shard), from: PeerId(raft.from), to: PeerId(raft.to), bytes: raft.message }
         }
@@ -346,13 +351,14 @@ mod tests {
 
     fn gossip(wall_ms: u64, routes: &'static [u8]) -> Option<PeerMessage> {
         let gossip = proto::Gossip { wall_ms, routes: Bytes::from_static(routes), life: 1, ..proto::Gossip::default() };
-        from_wire(proto::Message { kind: Some(Kind::Gossip(gossip)) })
+        from_wire(proto::Message { archive_epoch: 0, kind: Some(Kind::Gossip(gossip)) })
     }
 
     #[test]
     fn a_time_beyond_the_hybrid_clock_counts_as_lost() {
-        let standing =
-            |time_ms| from_wire(proto::Message { kind: Some(Kind::Standing(proto::Standing { time_ms, ..Default::default() })) });
+        let standing = |time_ms| {
+            from_wire(proto::Message { archive_epoch: 0, kind: Some(Kind::Standing(proto::Standing { time_ms, ..Default::default() })) })
+        };
         assert!(standing(None).is_some() && standing(Some(1_700_000_000_000)).is_some());
         assert_eq!(standing(Some(WALL_MS_END)), None);
     }
@@ -388,6 +394,6 @@ mod tests {
             assert_eq!(gossip(wall_ms, b"[]"), None, "no clock shows {wall_ms}");
         }
         assert_eq!(gossip(1, b"{}"), None);
-        assert_eq!(from_wire(proto::Message { kind: None }), None);
+        assert_eq!(from_wire(proto::Message { archive_epoch: 0, kind: None }), None);
     }
 }

@@ -4,10 +4,13 @@ use super::{Backup, Document, ParentReference};
 use crate::{Cut, format::layout::LifeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
+use strata_base::{ArchiveEpoch, Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
 /// The setting that holds the feature level, from level 2 on.
 pub(super) const FEATURE_LEVEL: &str = "featureLevel";
+
+/// The setting that holds the archive epoch, unless that is the first.
+const ARCHIVE_EPOCH: &str = "archiveEpoch";
 
 /// What a cluster is, as of one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -216,6 +219,19 @@ impl ClusterDocument {
     /// When the archive was added to the running cluster; none if the incarnation began with it.
     pub fn added_at(&self) -> Option<Hlc> {
         self.shards.iter().find_map(ShardDocument::added_at)
+    }
+
+    /// Which archive of its incarnation it describes.
+    pub fn archive_epoch(&self) -> ArchiveEpoch {
+        self.settings.get(ARCHIVE_EPOCH).and_then(|epoch| ArchiveEpoch::deserialize(epoch).ok()).unwrap_or_default()
+    }
+
+    /// Records the epoch of a new document, and the level that it needs.
+    pub fn set_archive_epoch(&mut self, epoch: ArchiveEpoch) {
+        if !epoch.is_first() {
+            self.settings.insert(ARCHIVE_EPOCH.to_owned(), epoch.0.into());
+            self.raise_level(FeatureLevel::NEW_ARCHIVES);
+        }
     }
 
     /// The level that a build needs to read the archive.

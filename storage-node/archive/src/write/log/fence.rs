@@ -6,6 +6,7 @@ use crate::{
     store::{ErrorClass, ObjectError},
 };
 use serde::{Deserialize, Serialize};
+use strata_base::ArchiveEpoch;
 
 /// Why a node refuses writes: somebody else continues its archive, so nothing would keep them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
@@ -38,6 +39,17 @@ pub struct ArchiveMemory {
     /// Whether the bucket may be a copy with holes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_copy: bool,
+    /// The archive that all this is about.
+    #[serde(default, skip_serializing_if = "ArchiveEpoch::is_first")]
+    pub epoch: ArchiveEpoch,
+}
+
+impl ArchiveMemory {
+    /// What of it holds for an archive. A new one is checked like a copy: it may lack the cold values of the abandoned one.
+    #[must_use]
+    pub fn of(self, epoch: ArchiveEpoch) -> ArchiveMemory {
+        if self.epoch == epoch { self } else { ArchiveMemory { epoch, is_copy: self.endpoint.is_some(), ..ArchiveMemory::default() } }
+    }
 }
 
 /// The error for a store that lacks the archive, or holds only an older copy of it. The archive has no other problem of class `NotFound`.

@@ -143,7 +143,7 @@ impl Archiver {
         if leader == cx.node.identity.store {
             self.on_checkpoint_answer(cx, leader, shard, number, answer);
         } else {
-            cx.env.queue_message(leader, PeerMessage::CheckpointAnswer { shard, number, answer });
+            cx.env.queue_message(leader, PeerMessage::CheckpointAnswer { shard, number, answer }.of_archive(self.state.memory.epoch));
         }
     }
 

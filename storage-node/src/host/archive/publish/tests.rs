@@ -164,6 +164,29 @@ fn a_document_that_arrives_between_two_terms_as_leader_is_no_sign_of_old_volumes
 }
 
 #[test]
+fn a_fenced_node_begins_a_new_archive_and_ignores_peers_of_the_old_one() {
+    use crate::host::PeerMessage;
+    let mut node = Node::archiving();
+    let hear_fence = |node: &mut Node| {
+        let (now, messages) = (node.host.env().now, vec![PeerMessage::VolumesBehind { archived_until_ms: START_MS }]);
+        node.host.turn(now, [Event::Messages { from: strata_base::StoreId(2), messages }]);
+        node.run(1);
+    };
+    hear_fence(&mut node);
+    assert!(node.problem().contains("gone on without these volumes"));
+
+    let mut next = first();
+    next.set_archive_epoch(strata_base::ArchiveEpoch(7));
+    let document = String::from_utf8(next.encode().to_vec()).expect("it is JSON");
+    node.bucket = MemoryObjects::default();
+    node.host.open_archive(ArchiveClaim { document, may_continue: false, ..claim("first") });
+    node.run(20);
+    hear_fence(&mut node);
+    node.assert_archives();
+    assert_eq!(node.document(0), Some(next));
+}
+
+#[test]
 fn a_cluster_that_is_adopted_in_another_namespace_is_not_fenced_by_its_own_heartbeats() {
     for beats_of_peers in [0, 4] {
         let mut node = Node::archiving();

@@ -154,7 +154,7 @@ fn recovery_entry<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, end: Option<
         return Err("the survivor has missed a split or an earlier recovery of its shard: restore the cluster".to_owned());
     }
     let is_first = descriptor.table == TableId::DEFAULT && descriptor.slots.contains(0);
-    let text = |(number, bytes): &Numbered| (*number, String::from_utf8_lossy(bytes).into_owned());
+    let text = |(number, bytes): &Numbered| (cx.shared.archive_epoch.qualify(*number), String::from_utf8_lossy(bytes).into_owned());
     Ok(RecoveryEntry {
         member: (replica.group.peer(), cx.node.identity.store),
         hlc: replica.applied.hlc.next(cx.env.now_ms),

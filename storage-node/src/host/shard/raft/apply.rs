@@ -153,9 +153,9 @@ impl<T> Replica<T> {
         }
     }
 
-    /// The number of documents that its shard has ever agreed on.
-    fn agreements(&self) -> u64 {
-        self.agreed.values().map(|agreed| agreed.number + 1).sum()
+    /// Grows with each document that its shard agrees on.
+    fn agreements(&self) -> u128 {
+        self.agreed.values().map(|agreed| u128::from(agreed.number) + 1).sum()
     }
 
     /// Whether its tablet would keep a writer waiting, or takes no writes.
@@ -184,9 +184,8 @@ fn frees_space(change: &TabletChange) -> bool {
 
 /// A document counts if its number follows the last one.
 fn agree<T>(replica: &mut Replica<T>, agreement: Agreement, changes: &mut Vec<TabletChange>) {
-    let Agreement { kind, number, document, .. } = agreement;
-    let next = replica.agreed.get(&kind).map_or(0, |last| last.number + 1);
-    if number == next {
+    if agreement.follows(replica.agreed.get(&agreement.kind)) {
+        let Agreement { kind, number, document, .. } = agreement;
         if kind == AgreementKind::Checkpoint {
             replica.backlog.note_checkpoint(&document);
         }

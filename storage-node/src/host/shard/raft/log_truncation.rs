@@ -128,7 +128,7 @@ impl<T> Replica<T> {
         if !self.group.truncate(cut_to) {
             return self.watch_log(cx);
         }
-        let states = self.records();
+        let states = self.records(cx.shared.archive_epoch);
         cx.append(ReplicaBatch { shard: self.shard, cut_before: Some(cut_to + 1), states, ..ReplicaBatch::default() }, false);
     }
 

@@ -83,7 +83,7 @@ impl<T> Replica<T> {
         self.raft.lazy_hard_state = None;
         if !self.raft.is_recorded {
             self.raft.is_recorded = true;
-            batch.states.extend(self.records());
+            batch.states.extend(self.records(cx.shared.archive_epoch));
         }
         cx.append(batch, (ready.append.must_sync && !planted(Mistake::AppendUnsynced)) || has_install);
         let write = Some(cx.next_write());

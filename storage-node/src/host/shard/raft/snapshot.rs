@@ -158,7 +158,7 @@ impl<T> Replica<T> {
         self.raft.correspondents.clear();
         self.raft.is_recorded = true;
         cx.env.note(HostEvent::SnapshotInstalled { shard: self.shard, term: applied.term, index: applied.index });
-        let states = self.records();
+        let states = self.records(cx.shared.archive_epoch);
         cx.append(ReplicaBatch { shard: self.shard, states, ..cut }, true);
 
         cx.shared.appends.after_next(Effect::RetainTablet { shard: self.shard, keep: Some(generation), closes });

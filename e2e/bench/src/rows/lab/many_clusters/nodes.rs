@@ -162,6 +162,7 @@ fn acceptor(mounted: &Entries) -> Result<TlsAcceptor, AnyError> {
 
 fn open_archive() -> ArchiveReport {
     ArchiveReport {
+        epoch: Default::default(),
         is_published: true,
         unpublished: None,
         is_registered: true,
