@@ -295,12 +295,14 @@ const IS_UNARCHIVED: &str = "has(oldSelf.status) && has(oldSelf.status.addingArc
 
 fn may_add_archive() -> Rule {
     let has_begun = "has(oldSelf.status) && has(oldSelf.status.incarnation)";
-    Rule::new(format!("!has(self.spec.archive) || has(oldSelf.spec.archive) || !({has_begun}) || ({IS_UNARCHIVED})"))
-        .message(
-            "spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they \
-             respond; if these volumes had an archive before, create a new cluster and load the data into it",
-        )
-        .field_path(".spec.archive")
+    Rule::new(format!(
+        "!has(self.spec.archive) || has(oldSelf.spec.archive) || !({has_begun}) || ({IS_UNARCHIVED}) || has(self.spec.archive.abandon)"
+    ))
+    .message(
+        "spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they \
+             respond; if these volumes had an archive before, also set spec.archive.abandon to status.incarnation",
+    )
+    .field_path(".spec.archive")
 }
 
 fn keeps_archive() -> Rule {
@@ -542,14 +544,14 @@ pub enum ReadFrom {
 /// The archive of the cluster in an S3 bucket.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = keeps_path())]
+#[x_kube(validation = keeps_path(), validation = keeps_store())]
 pub struct Archive {
-    /// KVObjectStore that describes the bucket. The reference is immutable, but you can change the credentials in the KVObjectStore's
-    /// Secret.
-    #[x_kube(validation = is_immutable("spec.archive.objectStoreRef", "to move the archive, copy the bucket and then change the endpoint of the KVObjectStore"))]
+    /// KVObjectStore that describes the bucket. The reference changes only together with `abandon`, but you can change the credentials
+    /// in the KVObjectStore's Secret.
     pub object_store_ref: Reference,
     /// Path (key prefix) in the bucket under which the cluster stores its archive. No other cluster may use the same path. The default is
-    /// `NAMESPACE/NAME` of the KVCluster, so a cluster that is recreated from the same manifest finds its archive. Immutable.
+    /// `NAMESPACE/NAME` of the KVCluster, so a cluster that is recreated from the same manifest finds its archive. It changes only
+    /// together with `abandon`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')")
@@ -576,11 +578,28 @@ pub struct Archive {
     /// KeepThenRefuseWrites.
     #[serde(default)]
     pub on_store_down: OnStoreDown,
+    /// Gives up the archive with this id, and begins a new one at `path`, which must be empty. Earlier moments and backups cannot be restored
+    /// from the new archive. `status.problems` names the id, which for a first archive is `status.incarnation`. Needs feature level 8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 32))]
+    pub abandon: Option<String>,
+    /// Lets `abandon` go ahead in a cluster with tiering although no cold values were copied to `path`. They cannot be read afterwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub abandon_cold_values: Option<bool>,
+}
+
+/// In CEL: the same edit sets, changes or removes `abandon`.
+const IS_ABANDON_EDITED: &str = "has(self.abandon) != has(oldSelf.abandon) || (has(self.abandon) && self.abandon != oldSelf.abandon)";
+
+fn keeps_store() -> Rule {
+    Rule::new(format!("self.objectStoreRef == oldSelf.objectStoreRef || {IS_ABANDON_EDITED}"))
+        .message("spec.archive.objectStoreRef cannot be changed: to move the archive, copy the bucket and then change the endpoint of the KVObjectStore")
+        .field_path(".objectStoreRef")
 }
 
 fn keeps_path() -> Rule {
-    Rule::new("has(self.path) == has(oldSelf.path) && (!has(self.path) || self.path == oldSelf.path)")
-        .message("spec.archive.path cannot be changed: restore the old path, or create a new cluster and restore into it")
+    Rule::new(format!("(has(self.path) == has(oldSelf.path) && (!has(self.path) || self.path == oldSelf.path)) || {IS_ABANDON_EDITED}"))
+        .message("spec.archive.path cannot be changed: restore the old path, or begin a new archive by changing spec.archive.abandon in the same edit")
         .field_path(".path")
 }
 

@@ -34,11 +34,11 @@ pub enum ErrorClass {
     Damaged,
     /// The path in the bucket belongs to another living cluster. Choose another path.
     ForeignOwner,
-    /// The object store does not hold the archive of this cluster. Copy the archive there, or go back to the old store.
+    /// The object store does not hold the archive of this cluster. Copy the archive there, go back to the old store, or set `spec.archive.abandon`.
     ArchiveMissing,
     /// The log is archived, but checkpoints keep failing, so restores get slower and retention frees nothing. Correct what the message names.
     CheckpointFailing,
-    /// The volumes were rolled back to an older state than the archive holds. Restore the cluster from its archive.
+    /// The volumes were rolled back to an older state than the archive holds. Restore the cluster from its archive, or set `spec.archive.abandon`.
     VolumesBehind,
     /// The archive holds two histories of a shard. Restore to a time before they diverge.
     Forked,

@@ -96,6 +96,11 @@ pub enum Ask {
         /// The incarnation to restore; none for the one that lives.
         incarnation: Option<IncarnationId>,
     },
+    /// What is left below the path.
+    Remains {
+        /// The incarnation that wants to begin a new archive there.
+        incarnation: IncarnationId,
+    },
     /// The first document of an incarnation, and OWNER.
     Document {
         /// The incarnation.
@@ -134,6 +139,8 @@ pub struct Finding {
     pub plan: Option<Result<PlannedRestore, PlanError>>,
     /// To [`Ask::Document`]: the bytes, or that there are none.
     pub document: Option<String>,
+    /// To [`Ask::Remains`]: some of the keys.
+    pub keys: Vec<String>,
 }
 
 /// How far an inquiry is.
@@ -230,6 +237,7 @@ async fn answer(question: Question, access: Access, progress: watch::Sender<Inqu
     };
     let finding = match question.ask {
         Ask::Plan { moment, incarnation } => survey(&store, own, layout, &moment, incarnation, &progress).await,
+        Ask::Remains { incarnation } => remains(&*store(&own), &layout, incarnation, &progress).await,
         Ask::Document { incarnation } => document(&*store(&own), &layout, incarnation, &progress).await,
     };
     progress.send_replace(Inquiry::Found(Arc::new(finding)));
@@ -322,7 +330,7 @@ pub async fn survey(
 pub fn found(planner: &Planner, read_at: Timestamp) -> Option<Finding> {
     let (outcome, survey) = planner.finished().zip(planner.survey())?;
     let planned = outcome.clone().map(|plan| PlannedRestore::of(plan, survey));
-    Some(Finding { read_at, owner: survey.owner.clone(), plan: Some(planned), document: None })
+    Some(Finding { read_at, owner: survey.owner.clone(), plan: Some(planned), document: None, keys: Vec::new() })
 }
 
 fn answered_event(id: CallId, answered: Answered) -> TaskEvent {
@@ -368,7 +376,38 @@ pub fn found_document(
     // It is kept for ever as it was read, so what was cut off on the way is read again.
     let document = document.map(|bytes| ClusterDocument::decode(&bytes).map(|_| String::from_utf8_lossy(&bytes).into_owned())).transpose();
     let document = document.map_err(|error| ObjectError::damaged(&key, error))?;
-    Ok(Finding { read_at, owner, plan: None, document })
+    Ok(Finding { read_at, owner, plan: None, document, keys: Vec::new() })
+}
+
+/// Lists what is left below a path. What fails is repeated until it does not.
+pub async fn remains(store: &dyn Objects, layout: &Layout, incarnation: IncarnationId, progress: &watch::Sender<Inquiry>) -> Finding {
+    let mut beat = interval(BUCKET_BEAT * 10);
+    loop {
+        beat.tick().await;
+        let [any, own] = remains_requests(layout, incarnation);
+        let pages = [store.call(any).await, store.call(own).await];
+        match found_remains(pages, Timestamp::now()) {
+            Ok(finding) => return finding,
+            Err(error) => show(progress, Some(&error)),
+        }
+    }
+}
+
+/// What is asked for [`Ask::Remains`]. First pages will do, since segments are the last keys of an incarnation, and the claim reads OWNER.
+pub fn remains_requests(layout: &Layout, incarnation: IncarnationId) -> [Request; 2] {
+    [layout.prefix(), layout.incarnation_prefix(incarnation)].map(|prefix| Request::List { prefix, after: None })
+}
+
+/// What the answers to [`remains_requests`] say.
+pub fn found_remains(pages: [Answered; 2], read_at: Timestamp) -> Result<Finding, ObjectError> {
+    let mut keys = Vec::new();
+    for page in pages {
+        let Response::Page { objects, .. } = page? else {
+            return Err(ObjectError::new(ErrorClass::Internal, "not an answer to a listing"));
+        };
+        keys.extend(objects.into_iter().map(|listed| listed.key));
+    }
+    Ok(Finding { read_at, owner: None, plan: None, document: None, keys })
 }
 
 async fn read(store: &dyn Objects, key: &str) -> Result<Option<Bytes>, ObjectError> {
@@ -422,7 +461,7 @@ mod tests {
 
     /// As if an object had been told just now that nobody ever was there.
     fn told_nothing(inquiries: &Inquiries, asker: &str) {
-        let finding = Finding { read_at: Timestamp::now(), owner: None, plan: None, document: None };
+        let finding = Finding { read_at: Timestamp::now(), owner: None, plan: None, document: None, keys: Vec::new() };
         let (_, progress) = watch::channel(Inquiry::Found(Arc::new(finding)));
         let mut open = inquiries.open.lock().expect("nobody panicked");
         let task = open.1.spawn(std::future::pending());

@@ -50,6 +50,7 @@ mod versions;
 mod volumes;
 mod work;
 
+pub(crate) use archive::abandon::is_backup_abandoned;
 pub(crate) use retention::{needs_its_source, record_backup};
 
 pub use conflicts::unclaimed;
@@ -242,9 +243,13 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) -> 
 /// How far a rollout is, and, with nothing to mend or move, its next pod behind the gate.
 fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decision: &mut Decision) {
     let pods = objects::pods(seen);
-    let mut next = rollout::next(view, &pods, &view::policy(&seen.cluster));
+    // A full log and pods that cannot archive are cured by the new archive, which waits for the rollout.
+    let is_abandoned = archive::abandon::is_declared(seen, life);
+    let unbounded = is_abandoned.then(|| View { is_archive_within_bound: true, ..view.clone() });
+    let mut next = rollout::next(unbounded.as_ref().unwrap_or(view), &pods, &view::policy(&seen.cluster));
     if let Rollout::Evict { pod, .. } | Rollout::Restart { pod } = &next
         && let Some(harm) = harm_of_rollout(seen, &seen.pods[pod])
+        && !(is_abandoned && matches!(harm, Unmet::CannotArchive { .. } | Unmet::ArchiveUnchecked { .. }))
     {
         next = Rollout::Blocked { pod: pod.clone(), unmet: vec![harm] };
     }

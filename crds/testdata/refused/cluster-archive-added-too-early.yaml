@@ -1,4 +1,4 @@
-# refused: spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they respond; if these volumes had an archive before, create a new cluster and load the data into it
+# refused: spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they respond; if these volumes had an archive before, also set spec.archive.abandon to status.incarnation
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster
 metadata:

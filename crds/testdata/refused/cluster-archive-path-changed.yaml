@@ -1,4 +1,4 @@
-# refused: spec.archive.path cannot be changed: restore the old path, or create a new cluster and restore into it
+# refused: spec.archive.path cannot be changed: restore the old path, or begin a new archive by changing spec.archive.abandon in the same edit
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster
 metadata:

@@ -152,6 +152,10 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
             format!("the cluster was restored, to incarnation {incarnation}, before every shard had a checkpoint: create another KVBackup");
         return Err(Held::Fails(ErrorClass::NothingToRestore, message));
     }
+    if crate::decide::is_backup_abandoned(status, document.archive_epoch()) {
+        let message = "the archive was abandoned before this backup was complete: create another KVBackup";
+        return Err(Held::Fails(ErrorClass::NothingToRestore, message.to_owned()));
+    }
     status.incarnation = Some(incarnation);
     status.object_store = Some(archive.object_store_ref.name.clone());
     status.path = Some(origin::path(&seen.cluster));

@@ -9,7 +9,7 @@
 //!
 //! The first document says that every shard had data before, so no restore takes a shard without a checkpoint for an empty one.
 
-use super::{epoch::NotYet, objects, orders, status};
+use super::{archive::abandon, epoch::NotYet, objects, orders, status};
 use crate::{
     bucket::Finding,
     decision::Decision,
@@ -24,7 +24,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeSet;
 use strata_archive::format::documents::{ClusterDocument, Document, Lifetime, TableDocument};
 use strata_base::{
-    Epoch, SLOT_COUNT, ShardId, TableId,
+    ArchiveEpoch, Epoch, SLOT_COUNT, ShardId, TableId,
     planted::{Mistake, planted},
 };
 use strata_crds::{AddingArchive, ErrorClass, time_of_millis};
@@ -86,7 +86,7 @@ pub(super) fn plan(seen: &Observation, life: &Life, plan: &PersistedPlan, found:
     if is_new && (found.owner.is_some() || is_rolling_out(seen)) {
         return None;
     }
-    let document = String::from_utf8_lossy(&document(seen, life)?.encode()).into_owned();
+    let document = String::from_utf8_lossy(&document(seen, life, abandon::reported_epoch(seen, life))?.encode()).into_owned();
     let is_published = life::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published));
     let gone = found.owner.as_ref().and_then(|owner| origin::gone(seen, owner));
     Some(PersistedPlan { document: Some(document), continues: is_ours || is_published, adding: true, gone, ..plan.clone() })
@@ -98,7 +98,7 @@ pub(super) fn is_rolling_out(seen: &Observation) -> bool {
 }
 
 /// The first document, with the tables and the feature level of now; none until the first shard's leader and every slot are reported.
-fn document(seen: &Observation, life: &Life) -> Option<ClusterDocument> {
+pub(super) fn document(seen: &Observation, life: &Life, epoch: ArchiveEpoch) -> Option<ClusterDocument> {
     leaders(seen, life).find(|leader| tables::is_first(leader))?;
     let (catalog, reported) = (tables::catalog(seen), view::view(seen, life, Epoch(0), Vec::new()).shards);
     let members = |id: ShardId| {
@@ -118,6 +118,7 @@ fn document(seen: &Observation, life: &Life) -> Option<ClusterDocument> {
     let mut document = first_document(&life.cluster, life.incarnation, seen.cluster.spec.replication_factor, &beginning, &shards);
     document.tables.extend(catalog.tables.iter().map(|table| table_document(table, now_ms)));
     document.raise_level(catalog.feature_level);
+    document.set_archive_epoch(epoch);
     Some(document)
 }
 

@@ -1,5 +1,7 @@
 //! The archive of a cluster that has begun: its first document, the claim of its path, and what the bucket would bring back.
 
+pub(super) mod abandon;
+
 use super::{add_archive, epoch::NotYet, orders, restore_plan, status};
 use crate::{
     bucket::{Finding, Inquiry, Question},
@@ -28,8 +30,8 @@ pub(super) struct Parts {
 /// What to ask the bucket: its first document where a cluster was adopted, and its owner where the claim was refused.
 pub(super) fn question(seen: &Observation, state: &OperatorState) -> Option<Question> {
     let is_known = state.plan.document.is_some();
-    let question = origin::document_question(seen, state.incarnation).filter(|_| !is_known || is_refused(seen))?;
-    (!seen.answers.contains_key(&question)).then_some(question)
+    let question = origin::document_question(seen, state.incarnation).filter(|_| !is_known || is_refused(seen));
+    question.into_iter().chain(abandon::question(seen, &Life::of(state))).find(|question| !seen.answers.contains_key(question))
 }
 
 fn is_refused(seen: &Observation) -> bool {
@@ -42,7 +44,10 @@ pub(super) fn parts(seen: &Observation, life: &Life, plan: &PersistedPlan) -> Re
     if !add_archive::is_confirmed(seen, plan)? || seen.cluster.spec.archive.is_none() {
         return Ok(None);
     }
-    let found = finding(seen, life);
+    if let Some(plan) = abandon::plan(seen, life, plan) {
+        return Err(NotYet::Persist(Box::new(plan)));
+    }
+    let (found, reported) = (finding(seen, life), abandon::reported_epoch(seen, life));
     let gone = found.and_then(|found| found.owner.as_ref()).and_then(|owner| origin::gone(seen, owner));
     if let Some(text) = &plan.document {
         if gone.is_some() && gone != plan.gone {
@@ -50,12 +55,16 @@ pub(super) fn parts(seen: &Observation, life: &Life, plan: &PersistedPlan) -> Re
         }
         let wrong = |what: String| NotYet::Wrong(format!("the cluster document in the operator's ConfigMap {what}"));
         let document = ClusterDocument::decode(text.as_bytes()).map_err(|error| wrong(format!("cannot be read: {error}")))?;
+        if document.archive_epoch() < reported {
+            // The state was brought back from before the archive was abandoned.
+            return Err(NotYet::Persist(Box::new(PersistedPlan { document: None, members: Vec::new(), ..plan.clone() })));
+        }
         let is_ours = document.cluster == life.cluster && document.incarnation == life.incarnation;
         let wrong = || wrong("is that of another incarnation: delete the ConfigMap, and the operator recreates it".to_owned());
         return if is_ours { Ok(Some(Parts { document, plan: plan.clone() })) } else { Err(wrong()) };
     }
     let Some(found) = found else { return Ok(None) };
-    if let Some(text) = &found.document {
+    if let Some(text) = found.document.as_ref().filter(|text| abandon::epoch_of(text) >= reported) {
         let adding = add_archive::phase(seen) == Some(AddingArchive::Uploading);
         return Err(NotYet::Persist(Box::new(PersistedPlan {
             document: Some(text.clone()),
@@ -88,7 +97,10 @@ fn finding<'a>(seen: &'a Observation, life: &Life) -> Option<&'a Finding> {
 /// was begun at a path that is another's has begun by mistake. A cluster that was adopted with its volumes, or got its archive later, waits for no bucket.
 pub(super) fn is_open(seen: &Observation, life: &Life, parts: Option<&Parts>) -> bool {
     let waits = parts.is_some_and(|parts| parts.document.parent.is_some() || !(parts.plan.continues || parts.plan.adding));
-    !waits || life::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published))
+    let replaces_another = parts.is_some_and(|parts| !parts.document.archive_epoch().is_first());
+    !waits
+        || replaces_another
+        || life::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published))
 }
 
 /// Tells nodes of the archive, and says how it is.
@@ -106,14 +118,16 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch, parts: Option
         };
     };
     decision.acts.extend(claims(seen, life, epoch, parts));
+    let is_abandoned = abandon::tell(seen, life, &mut decision.status);
+    let seen = &*abandon::without_abandoned(seen, parts.document.archive_epoch());
     for (pod, report) in life::ours(seen, life) {
-        say(seen, pod, report, decision);
+        say(seen, life, pod, report, decision);
     }
     if let Some(message) = failing_checkpoint(seen, life) {
         status::problem(seen, &mut decision.status, ErrorClass::CheckpointFailing, message, true);
     }
     // From a store without the archive nothing can be restored, whatever was true of another one.
-    let is_missing = decision.status.problems.iter().any(|problem| problem.class == ErrorClass::ArchiveMissing);
+    let is_missing = is_abandoned || decision.status.problems.iter().any(|problem| problem.class == ErrorClass::ArchiveMissing);
     let old = decision.status.recovery.take().filter(|_| !is_missing);
     if is_missing {
         return;
@@ -168,24 +182,29 @@ fn claims(seen: &Observation, life: &Life, epoch: Epoch, parts: &Parts) -> Vec<A
 }
 
 /// What a node says of the archive becomes problems and what is waited for.
-fn say(seen: &Observation, pod: &str, report: &Report, decision: &mut Decision) {
+fn say(seen: &Observation, life: &Life, pod: &str, report: &Report, decision: &mut Decision) {
     let Some(archive) = &report.archive else { return };
     let status = &mut decision.status;
+    let or_abandon =
+        |message: &str| if archive.is_published { format!("{message}. {}", abandon::remedy(seen, life)) } else { message.to_owned() };
     match &archive.claim {
         ClaimState::Watching { cluster } => {
             status.waiting.push(format!(
                 "the archive path belongs to cluster {cluster}: it is taken over if that cluster's heartbeat does not advance within 90 s"
             ));
         }
-        ClaimState::Refused { message } => status::problem(seen, status, ErrorClass::ForeignOwner, message.clone(), false),
+        ClaimState::Refused { message } => status::problem(seen, status, ErrorClass::ForeignOwner, or_abandon(message), false),
         ClaimState::Elsewhere | ClaimState::Claiming | ClaimState::Taken => {}
     }
     if let Some(problem) = &archive.problem {
         let class = ErrorClass::named(&problem.class).unwrap_or(ErrorClass::Internal);
         let refuses = if archive.refuses_writes { "; its log has reached spec.archive.localLogBound, so writes are rejected" } else { "" };
         let message = match class {
-            ErrorClass::VolumesBehind => format!("{}. {RESTORE_VOLUMES}", problem.message),
-            ErrorClass::ArchiveMissing => problem.message.clone(),
+            ErrorClass::VolumesBehind => or_abandon(&format!("{}. {RESTORE_VOLUMES}", problem.message)),
+            ErrorClass::ArchiveMissing => or_abandon(&problem.message),
+            ErrorClass::ForeignOwner | ErrorClass::NoSuchBucket => {
+                or_abandon(&format!("{pod} cannot archive: {}{refuses}", problem.message))
+            }
             _ => format!("{pod} cannot archive: {}{refuses}", problem.message),
         };
         if !status.problems.iter().any(|known| known.class == class) {

@@ -99,7 +99,9 @@ fn trim(seen: &Observation, archive: &ArchiveReport, unrecorded: &[&KVBackup]) -
 fn is_of_life(backup: &KVBackup, seen: &Observation, life: &Life) -> bool {
     let incarnation = backup.status.as_ref().and_then(|status| status.incarnation.as_ref());
     let is_here = incarnation.is_none_or(|incarnation| *incarnation == life.incarnation.to_string());
-    is_here && Some(&backup.spec.cluster_ref.name) == seen.cluster.metadata.name.as_ref()
+    let epoch = super::archive::abandon::reported_epoch(seen, life);
+    let is_abandoned = backup.status.as_ref().is_some_and(|status| super::is_backup_abandoned(status, epoch));
+    is_here && !is_abandoned && Some(&backup.spec.cluster_ref.name) == seen.cluster.metadata.name.as_ref()
 }
 
 /// Of a backup, nothing is needed from before it began.

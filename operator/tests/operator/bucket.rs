@@ -78,6 +78,7 @@ pub fn answer(bucket: &Arc<MemoryObjects>, question: &Question) -> Finding {
     let read = async {
         match &question.ask {
             Ask::Plan { moment, incarnation } => survey(&store, place(), layout, moment, *incarnation, &progress).await,
+            Ask::Remains { incarnation } => strata_operator::bucket::remains(&**bucket, &layout, *incarnation, &progress).await,
             Ask::Document { incarnation } => document(&**bucket, &layout, *incarnation, &progress).await,
         }
     };

@@ -11,6 +11,7 @@
 //! pod orders-a-0 outdated                it was made from an older template; or `crashed`; or `unbound`, placed without its volume
 //! archive                                the cluster declares one, in the bucket of the object store s3, which is empty
 //! archive removed                        it declares none any more
+//! archive abandoned                      spec.archive.abandon names the first archive, at the newest level
 //! shard 0 checkpointed at 4000           its leader reports a checkpoint with a last write at this time
 //! bucket Dns                             it fails with this class; or `bucket answers`, `bucket missing` for no KVObjectStore
 //! bucket holds 7 of old-uid until 9000   an incarnation of two shards, its KVCluster, and its last write; `at PATH` for another path

@@ -1,5 +1,6 @@
 //! The operator's pure parts against recorded files, and its lease.
 
+mod abandon;
 mod access;
 mod bucket;
 mod bucket_access;

@@ -14,6 +14,11 @@ impl World {
     pub(super) fn declares(&mut self, words: &[&str]) -> bool {
         match words {
             ["storage", size] => self.seen.cluster.spec.storage.size = Size((*size).to_owned()),
+            ["archive", "abandoned"] => {
+                let id = self.seen.state().map(|state| state.incarnation.to_string());
+                self.seen.cluster.spec.feature_level = Some(strata_base::FeatureLevel::NEWEST.0.cast_signed());
+                self.seen.cluster.spec.archive.as_mut().expect("it has an archive").abandon = id;
+            }
             ["leases", enabled] => self.seen.cluster.spec.leases = yaml(enabled),
             ["networkPolicy", enabled] => self.seen.cluster.spec.network_policy.enabled = yaml(enabled),
             ["volumes", "expanded"] => self.seen.claims.values_mut().for_each(|claim| claim.capacity = Some(claim.requested.clone())),

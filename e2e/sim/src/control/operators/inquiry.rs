@@ -15,7 +15,7 @@ use strata_archive::{
     store::{ErrorClass, ObjectError, Request, Response, SimulatedObjects},
 };
 use strata_operator::{
-    bucket::{Ask, Finding, Inquiry, Question, document_keys, found, found_document},
+    bucket::{Ask, Finding, Inquiry, Question, document_keys, found, found_document, found_remains, remains_requests},
     limits::FINDING_SECONDS_MAX,
 };
 
@@ -66,6 +66,9 @@ fn find(bucket: &Bucket, now: u64, question: &Question) -> Result<Finding, Objec
         Ask::Plan { moment, incarnation } => {
             let layout = Layout::new(&question.path).expect("it is a path");
             survey(bucket, now, Planner::new(place(), layout, moment.target(), moment.options(*incarnation)))
+        }
+        Ask::Remains { incarnation } => {
+            found_remains(remains_requests(&layout(), *incarnation).map(|list| bucket.store.answer(now / MILLI, list).result), time(now))
         }
         Ask::Document { incarnation } => {
             let [owner, first] = document_keys(&layout(), *incarnation);

@@ -1,0 +1,161 @@
+//! `spec.archive.abandon` gives up the archive of a running cluster, which then begins a new one.
+//!
+//! ```text
+//! the field names the archive ─► rollout ─► the path is found empty ─► status.recovery goes ─► a first document with a higher epoch is persisted
+//! ```
+//!
+//! From there on it is [an archive that is added](crate::decide::add_archive). That has another id, so the field may stay in the manifest.
+
+use crate::{
+    bucket::{Ask, Inquiry, Question},
+    decide::{add_archive, status},
+    life::{self, Life},
+    observation::Observation,
+    origin,
+    places::places,
+    state::PersistedPlan,
+    tables,
+};
+use std::borrow::Cow;
+use strata_archive::format::{
+    documents::{ClusterDocument, Document},
+    layout::{Layout, Name},
+};
+use strata_base::{ArchiveEpoch, FeatureLevel};
+use strata_crds::{ClusterPhase, ErrorClass, KVBackupStatus, KVClusterStatus};
+
+/// Why the new archive does not begin.
+enum Held {
+    /// It begins by itself when this has happened.
+    Until(&'static str),
+    Refused(ErrorClass, String),
+}
+
+/// The latest archive that a node has opened.
+pub(crate) fn reported_epoch(seen: &Observation, life: &Life) -> ArchiveEpoch {
+    life::ours(seen, life).filter_map(|(_, report)| Some(report.archive.as_ref()?.epoch)).max().unwrap_or_default()
+}
+
+pub(super) fn epoch_of(document: &str) -> ArchiveEpoch {
+    ClusterDocument::decode(document.as_bytes()).map(|first| first.archive_epoch()).unwrap_or_default()
+}
+
+fn current_epoch(seen: &Observation, life: &Life) -> ArchiveEpoch {
+    let persisted = seen.state().and_then(|state| state.plan.document.as_deref()).map(epoch_of);
+    persisted.unwrap_or_default().max(reported_epoch(seen, life))
+}
+
+/// What the field must say to give up the current archive.
+fn id(seen: &Observation, life: &Life) -> String {
+    match current_epoch(seen, life) {
+        ArchiveEpoch(0) => life.incarnation.to_string(),
+        ArchiveEpoch(epoch) => format!("{}-{epoch}", life.incarnation),
+    }
+}
+
+/// Whether the user has given up the current archive.
+pub(crate) fn is_declared(seen: &Observation, life: &Life) -> bool {
+    seen.cluster.spec.archive.as_ref().and_then(|archive| archive.abandon.as_ref()).is_some_and(|named| *named == id(seen, life))
+}
+
+/// Whether a backup began before the archive of this epoch did. Both times are the operator's.
+pub(crate) fn is_backup_abandoned(backup: &KVBackupStatus, epoch: ArchiveEpoch) -> bool {
+    !epoch.is_first() && backup.started_at.as_ref().is_some_and(|started| started.0.as_second() <= i64::from(epoch.0))
+}
+
+/// The sentence that ends a problem from which a new archive is a way out.
+pub(super) fn remedy(seen: &Observation, life: &Life) -> String {
+    format!("To keep these volumes and begin a new archive at an empty path instead, set spec.archive.abandon to \"{}\"", id(seen, life))
+}
+
+pub(super) fn question(seen: &Observation, life: &Life) -> Option<Question> {
+    // Until the rollout has ended, a node could take the new claim to the old place.
+    let own =
+        origin::document_question(seen, life.incarnation).filter(|_| is_declared(seen, life) && !add_archive::is_rolling_out(seen))?;
+    Some(Question { ask: Ask::Remains { incarnation: life.incarnation }, ..own })
+}
+
+/// The plan of the new archive, once it may begin. A recovery window in the status would count as the new archive's.
+pub(super) fn plan(seen: &Observation, life: &Life, old: &PersistedPlan) -> Option<PersistedPlan> {
+    if !is_declared(seen, life) || seen.cluster.status.as_ref()?.recovery.is_some() {
+        return None;
+    }
+    let document = Some(String::from_utf8_lossy(&first_document(seen, life).ok()?.encode()).into_owned());
+    // First members must not be created any more: the new document does not say what they were restored from.
+    let (members, gone, retire, outline, gaps) = Default::default();
+    Some(PersistedPlan { document, adding: true, continues: false, members, gone, retire, outline, gaps, ..old.clone() })
+}
+
+fn first_document(seen: &Observation, life: &Life) -> Result<ClusterDocument, Held> {
+    if seen.cluster.status.as_ref().is_none_or(|last| last.phase != ClusterPhase::Running) {
+        return Err(Held::Until("the cluster runs"));
+    }
+    check_level(seen)?;
+    // An archive that was never published could still begin at the empty path.
+    if !life::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published)) {
+        return Err(Held::Until("a node reports the archive that is abandoned"));
+    }
+    match seen.answers.get(&question(seen, life).ok_or(Held::Until("every node has restarted with the new settings"))?) {
+        Some(Inquiry::Found(found)) => check_path(seen, &found.keys)?,
+        Some(Inquiry::Reading(Some(error))) => return Err(Held::Refused(crate::bucket::class_of(error), error.message.clone())),
+        Some(Inquiry::Reading(None)) | None => return Err(Held::Until("the bucket has been read")),
+    }
+    let epoch = u32::try_from(seen.now.as_second()).unwrap_or_default().max(current_epoch(seen, life).0.saturating_add(1));
+    add_archive::document(seen, life, ArchiveEpoch(epoch)).ok_or(Held::Until("the first shard has a leader, and all shards report"))
+}
+
+/// A level takes effect only once the archive records it. So here it is enough that it is declared, and that every node supports it.
+fn check_level(seen: &Observation) -> Result<(), Held> {
+    let needed = FeatureLevel::NEW_ARCHIVES;
+    if tables::catalog(seen).feature_level >= needed {
+        return Ok(());
+    }
+    if seen.cluster.spec.feature_level < Some(needed.0.cast_signed()) {
+        return Err(Held::Refused(ErrorClass::WrongVersion, format!("it needs feature level {needed}; raise spec.featureLevel")));
+    }
+    let is_supported = places(seen).iter().all(|place| seen.reports.get(&place.pod).is_some_and(|report| report.newest_level >= needed));
+    if is_supported { Ok(()) } else { Err(Held::Until("every node reports that it supports spec.featureLevel")) }
+}
+
+/// The new archive numbers its objects from zero, so it would take what is left of the old one for its own. Only segments stay valid.
+fn check_path(seen: &Observation, keys: &[String]) -> Result<(), Held> {
+    let path = origin::path(&seen.cluster);
+    let layout = Layout::new(&path).map_err(|error| Held::Refused(ErrorClass::Internal, error.to_string()))?;
+    let archived = keys.iter().filter(|key| layout.parse(key).is_ok());
+    let (segments, others): (Vec<&String>, Vec<&String>) = archived.partition(|key| matches!(layout.parse(key), Ok(Name::Segment(..))));
+    if let Some(key) = others.first() {
+        let message =
+            format!("the path holds an archive or a part of one, such as {key}; remove the field, and set it again with an empty path");
+        return Err(Held::Refused(ErrorClass::BucketInUse, message));
+    }
+    let accepts_loss = seen.cluster.spec.archive.as_ref().is_some_and(|archive| archive.abandon_cold_values == Some(true));
+    if seen.cluster.spec.tiering.is_some() && segments.is_empty() && !accepts_loss {
+        let message = format!(
+            "cold values are only in the old archive; copy its folders */seg/ to {path}, or set spec.archive.abandonColdValues if there are none left"
+        );
+        return Err(Held::Refused(ErrorClass::ReferenceMissing, message));
+    }
+    Ok(())
+}
+
+/// Says how far a declaration is. Returns whether the new archive is about to begin.
+pub(super) fn tell(seen: &Observation, life: &Life, told: &mut KVClusterStatus) -> bool {
+    if !is_declared(seen, life) {
+        return false;
+    }
+    match first_document(seen, life) {
+        Ok(_) => return true,
+        Err(Held::Until(what)) => told.waiting.push(format!("the new archive begins when {what}")),
+        Err(Held::Refused(class, why)) => status::problem(seen, told, class, format!("spec.archive.abandon is refused: {why}"), false),
+    }
+    false
+}
+
+/// The observation without what nodes say of archives before this one.
+pub(super) fn without_abandoned(seen: &Observation, epoch: ArchiveEpoch) -> Cow<'_, Observation> {
+    let mut left = Cow::Borrowed(seen);
+    for (pod, _) in seen.reports.iter().filter(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.epoch < epoch)) {
+        left.to_mut().reports.remove(pod);
+    }
+    left
+}

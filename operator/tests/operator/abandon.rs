@@ -1,0 +1,60 @@
+//! When `spec.archive.abandon` begins a new archive, and when it must not.
+
+use crate::decide::seen_after;
+use std::sync::Arc;
+use strata_archive::format::layout::{Layout, LifeId, Name, ObjectId};
+use strata_base::ShardId;
+use strata_operator::{
+    bucket::{Ask, Finding, Inquiry, Question},
+    decide::decide,
+    decision::Act,
+    observation::Observation,
+};
+
+/// A cluster whose archive is missing and abandoned, and then what `more` says.
+fn abandoned(more: &str) -> Observation {
+    let founded = "archive\npod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n".to_owned() + &"> pass\n".repeat(6);
+    seen_after(&format!("{founded}pod orders-a-0 archives failing ArchiveMissing\n> pass\n> pass\narchive abandoned\n{more}"))
+}
+
+/// Whether a new archive begins if the path holds these objects.
+fn begins(seen: &Observation, names: &[Name]) -> bool {
+    let (mut seen, layout) = (seen.clone(), Layout::new("shop/orders").expect("it is a path"));
+    let ask = Ask::Remains { incarnation: seen.state().expect("it has begun").incarnation };
+    let keys = names.iter().map(|name| layout.key(*name)).collect();
+    let found = Finding { read_at: seen.now, owner: None, plan: None, document: None, keys };
+    seen.answers.insert(Question { store: "s3".to_owned(), path: layout.path().to_owned(), ask }, Inquiry::Found(Arc::new(found)));
+    decide(&seen).acts.iter().any(|act| matches!(act, Act::Persist(state) if state.plan.adding))
+}
+
+#[test]
+fn a_new_archive_needs_the_right_id_and_a_path_with_nothing_but_segments() {
+    let mut seen = abandoned("");
+    let incarnation = seen.state().expect("it has begun").incarnation;
+    assert!(begins(&seen, &[]));
+    assert!(begins(&seen, &[Name::Segment(incarnation, ShardId(1), 0, ObjectId(1))]));
+    for left in [Name::Owner, Name::Cluster(incarnation, 4), Name::Log(incarnation, LifeId(1), 9)] {
+        assert!(!begins(&seen, &[left]), "{left:?}");
+    }
+    seen.cluster.spec.archive.as_mut().expect("it has one").abandon = Some("true".to_owned());
+    assert!(!begins(&seen, &[]));
+    let remedy = format!("spec.archive.abandon to \"{incarnation}\"");
+    assert!(decide(&seen).status.problems.iter().any(|problem| problem.message.contains(&remedy)));
+}
+
+#[test]
+fn a_new_archive_waits_for_a_rollout_that_a_full_log_does_not_block() {
+    let mut seen = abandoned("pod orders-b-0 outdated");
+    seen.reports.values_mut().flat_map(|report| &mut report.archive).for_each(|archive| archive.refuses_writes = true);
+    assert!(!begins(&seen, &[]));
+    assert!(decide(&seen).acts.iter().any(|act| matches!(act, Act::Order { reason, .. } if reason == "it is restarted next")));
+}
+
+#[test]
+fn a_new_archive_begins_once_and_no_promise_of_the_old_one_counts() {
+    let promises = |shard: u8| format!("shard {shard} archived until 1767225609000 risk 0\nshard {shard} checkpointed at 1767225602000\n");
+    let seen = abandoned(&format!("> pass\n> pass\npod orders-a-0 archives published\n{}{}> pass", promises(0), promises(1)));
+    let status = decide(&seen).status;
+    assert_eq!((status.adding_archive, status.recovery), (Some(strata_crds::AddingArchive::Uploading), None));
+    assert!(!begins(&seen, &[]));
+}
