@@ -3,6 +3,7 @@
 mod disasters;
 mod holes;
 mod lost_quorum;
+mod new_archive;
 mod rollbacks;
 mod scaling;
 mod setbacks;
@@ -69,6 +70,7 @@ fn play(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
     settle::read_back(sim, faults_end)?;
     settle::converge(sim, faults_end)?;
     settle::drain_streams(sim)?;
+    new_archive::play(sim)?;
     disasters::play(sim)?;
     if lost_quorum::play(sim)? {
         total_loss::play(sim, &run.losses)?;

@@ -86,11 +86,17 @@ impl Planted {
         if let Planted::Rule(rule) = self { Some(rule) } else { None }
     }
 
+    /// Whether it can only show after an archive was abandoned.
+    pub fn needs_new_archive(self) -> bool {
+        self == Planted::Rule(Mistake::AbandonedPositionsKept)
+    }
+
     /// Whether it can only show where operators look after the cluster.
     pub fn needs_operators(self) -> bool {
         use Mistake::{AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated};
         let of_operators = [AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated];
         self == Planted::BlindWrites
+            || self.needs_new_archive()
             || self.needs_repair()
             || self.needs_recovery()
             || self.needs_table()
@@ -211,6 +217,7 @@ impl Planted {
             AddedFromEmpty,
         ];
         matches!(self, Planted::PromisesTooMuch | Planted::CopyArchives | Planted::Rule(Mistake::FeedGap | Mistake::TaskOfOtherTerm))
+            || self.needs_new_archive()
             || self.needs_second_cluster()
             || matches!(self.rule(), Some(Mistake::ArchiveAwaitsClocks | Mistake::JoinedStoresKept | Mistake::PublishedRestoreAbandoned))
             || self.needs_archived_splits()

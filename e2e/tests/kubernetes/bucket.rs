@@ -112,6 +112,33 @@ pub async fn an_archive_is_added_under_load_and_restored(world: &mut World) -> R
     world.remove(&cluster).await
 }
 
+pub async fn a_new_archive_begins_under_load_and_is_restored(world: &mut World) -> Result<(), Failure> {
+    world.object_store().await?;
+    let cluster = world.declare("anew", &archived("")).await?;
+    let (writer, _) = writer::start(&cluster).await?;
+    until_archived(&cluster, Timestamp::now()).await?;
+
+    let (id, declared) = (cluster.status().await?.incarnation.unwrap_or_default(), Timestamp::now());
+    let moved = manifest("anew", &archived(&format!("    path: anew/{id}\n    abandon: \"{id}\"\n")));
+    world.kube.apply(&moved).await?;
+    let is_complete = |status: &KVClusterStatus| match (status.adding_archive, status.recovery.as_ref().and_then(|of| of.earliest.as_ref()))
+    {
+        (None, Some(earliest)) if earliest.0 > declared => Ok(()),
+        (phase, _) => Err(format!("addingArchive is {phase:?}, waiting for {:?}, problems {:?}", status.waiting, status.problems)),
+    };
+    cluster.until(ROLLOUT_DEADLINE, "has its new archive", is_complete).await?;
+
+    let (acks, _) = writer.finish().await?;
+    until_archived(&cluster, Timestamp::now()).await?;
+    let (known, _) = loss::recovery(&cluster).await?;
+    destroy(world, &cluster).await?;
+    world.kube.apply(&moved).await?;
+    cluster.until(RESTORE_DEADLINE, "is restored", strata_e2e::harness::kubernetes::cluster::is_ready).await?;
+    let (found, words) = comparison::run(&cluster, &Model::new(), &acks, &known).await?;
+    Failure::unless(found.keys == acks.len(), || words)?;
+    world.remove(&cluster).await
+}
+
 pub async fn a_second_cluster_goes_back_before_a_flushall(world: &mut World) -> Result<(), Failure> {
     world.object_store().await?;
     let first = world.declare("flushed", &archived("")).await?;

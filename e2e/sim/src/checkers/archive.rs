@@ -69,7 +69,8 @@ fn first_checkpoint(store: &MemoryObjects, incarnation: IncarnationId, shard: Sh
 /// What is not archived lies in a log. New members are filled by snapshots, whose logs begin late, and an added archive keeps none at first.
 pub(super) fn check_cuts(cx: &Context, cluster: &Cluster) -> Result<(), Violation> {
     let drops = cx.options.archive_bound.is_some_and(|bound| bound.drops);
-    if cluster.bucket.is_none() || cluster.changes_members || drops || cx.options.adds_archive_micros.is_some() {
+    if cluster.bucket.is_none() || cluster.changes_members || drops || cx.options.adds_archive_micros.or(cluster.archive.added_ms).is_some()
+    {
         return Ok(());
     }
     for (shard, _) in &cluster.shards {

@@ -358,6 +358,12 @@ impl Operators {
         self.disturb(cx);
     }
 
+    /// People give up the archive.
+    pub(crate) fn abandon_archive(&mut self, cx: &Context) {
+        self.kubernetes.abandon_archive();
+        self.disturb(cx);
+    }
+
     /// Adds `spec.archive` as soon as the cluster runs, and notes when the status says that it can be restored.
     pub(crate) fn add_archive(&mut self, cx: &mut Context, cluster: &mut Cluster) {
         if self.is_running() && self.kubernetes.add_archive() {

@@ -186,6 +186,16 @@ impl Kubernetes {
         true
     }
 
+    /// The manifest gives up the first archive of the incarnation.
+    pub(crate) fn abandon_archive(&mut self) {
+        let mut cluster = self.cluster().clone();
+        let abandon = cluster.status.as_ref().and_then(|status| status.incarnation.clone());
+        cluster.spec.archive = Some(Archive { abandon, ..archive() });
+        cluster.spec.feature_level = Some(strata_base::FeatureLevel::NEWEST.0.cast_signed());
+        cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
+        self.keep(cluster);
+    }
+
     /// Whether the pod of a node has the settings of the bucket.
     pub(crate) fn has_bucket(&self, node: usize) -> bool {
         self.archive_template.is_some_and(|first| first <= self.pods[node].template)

@@ -77,6 +77,7 @@ impl Run {
         bad_luck::draw_disaster(&mut options, &mut losses, planted, &mut root.fork());
         bad_luck::draw_bare_quorum(&options, &swarm, &mut faults, planted, &mut root.fork());
         bad_luck::draw_clocks_back(&mut options, &swarm, &mut faults, planted, &mut root.fork());
+        options.abandons_archive = planted.is_some_and(Planted::needs_new_archive);
         options.account_bytes = hardware::account_bytes(seed, has_bucket).filter(|_| planted.is_none());
         super::setback::draw(&options, &mut losses, planted, &mut root.fork());
         faults.sort_by_key(|timed| timed.at_micros);

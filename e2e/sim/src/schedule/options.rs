@@ -116,6 +116,9 @@ pub struct Options {
     /// When the archive is added to the manifest, in microseconds, where the cluster begins without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adds_archive_micros: Option<u64>,
+    /// Whether the bucket is emptied after the faults, and the cluster begins a new archive.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub abandons_archive: bool,
     /// What is done with change streams, where tables have them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub streams: Option<StreamOptions>,
@@ -356,6 +359,7 @@ impl Options {
             feed_bytes: None,
             account_bytes: None,
             adds_archive_micros: None,
+            abandons_archive: false,
             streams: None,
             disaster: None,
         };

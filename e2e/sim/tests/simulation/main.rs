@@ -115,6 +115,23 @@ fn an_attach_first_restore_ends_after_a_majority_has_restarted_without_its_repli
 }
 
 #[test]
+fn a_new_archive_begins_in_an_emptied_bucket_and_is_restored() -> Result<(), Failure> {
+    let (first, count) = (number("STRATA_SEED")?.unwrap_or(21), number("STRATA_SEEDS")?.unwrap_or(4));
+    let runs = (first..).map(|seed| (seed, Run::by_operators(seed, true, None)));
+    let fits = |run: &Run| {
+        let options = &run.options;
+        !run.losses.is_empty() && !options.is_lost_amid && options.streams.is_none() && options.retention_millis.is_none()
+    };
+    for ((seed, mut run), _) in runs.filter(|(_, run)| fits(run)).zip(0..count) {
+        run.options.abandons_archive = true;
+        let (outcome, journal) = run.play_and_tell();
+        outcome.map_err(|violation| Failure::broken(format!("seed {seed} by operators: {violation}\n{journal}")))?;
+        Failure::unless(journal.contains("the new archive is complete"), || format!("seed {seed} began no new archive"))?;
+    }
+    Ok(())
+}
+
+#[test]
 fn an_archive_that_is_added_amid_trouble_restores_exactly_or_not_at_all() -> Result<(), Failure> {
     let (first, count) = (number("STRATA_SEED")?.unwrap_or(21), number("STRATA_SEEDS")?.unwrap_or(4));
     let runs = (first..).map(|seed| (seed, Run::by_operators(seed, true, None)));

@@ -1,0 +1,51 @@
+//! The bucket loses all but its cold values under a running cluster, and people have it begin a new archive. A node misses the beginning.
+
+use super::settle;
+use crate::{
+    limits::ARCHIVED_BOUND,
+    models::bucket::layout,
+    runtime::action::Action,
+    simulation::Simulation,
+    time::{EPOCH_MILLIS, MILLI, SECOND},
+    violation::{Violation, must_live},
+    workloads::clients,
+};
+use strata_archive::format::layout::Name;
+
+/// How long nodes take to notice the loss, and their last uploads to land, in microseconds.
+const NOTICED: u64 = 20 * SECOND;
+
+pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
+    let options = &sim.cx.options;
+    // Readers of streams and the backups of retention expect the past to stay.
+    let needs_past = options.streams.is_some() || options.retention_millis.is_some();
+    if !options.abandons_archive || needs_past || options.operator.is_none() || sim.cluster.bucket.is_none() {
+        return Ok(());
+    }
+    sim.cx.tell("the bucket is emptied");
+    (sim.cluster.archive.added_ms, sim.cluster.archive.is_whole) = (Some(EPOCH_MILLIS + sim.cx.now() / MILLI), false);
+    delete(sim, |name| matches!(name, Name::Owner | Name::Cluster(..)));
+    sim.workloads.clients.close_with(clients::probes(&sim.cluster));
+    sim.run_to(sim.cx.now() + NOTICED)?;
+    delete(sim, |name| !matches!(name, Name::Segment(..)));
+
+    sim.crash(0);
+    sim.cluster.nodes[0].restart_after(&mut sim.cx, NOTICED);
+    if let Some(operators) = &mut sim.control.operators {
+        operators.abandon_archive(&sim.cx);
+    }
+    let has_begun =
+        |sim: &Simulation| sim.cluster.nodes.iter().all(|node| node.host.is_none() || !node.disk.identity.archive_epoch.is_first());
+    let begun = sim.run_until(sim.cx.now() + ARCHIVED_BOUND, |sim| sim.cluster.nodes[0].host.is_some() && has_begun(sim))?;
+    must_live(begun, || format!("the archive is abandoned, and no new one begins: {}", sim.control.describe()))?;
+    sim.cx.queue.after(MILLI, Action::AddArchive);
+    settle::read_back(sim, sim.cx.now())?;
+    settle::converge(sim, sim.cx.now())?;
+    sim.cx.tell("the new archive is complete");
+    Ok(())
+}
+
+fn delete(sim: &Simulation, is_lost: impl Fn(Name) -> bool) {
+    let Some(store) = sim.cluster.bucket.as_ref().map(|bucket| bucket.store.inner()) else { return };
+    store.keys().iter().filter(|key| layout().parse(key).is_ok_and(&is_lost)).for_each(|key| store.tamper(key, |_| None));
+}
