@@ -131,9 +131,6 @@ pub const FOLD_GAP_OBJECTS_MAX: u64 = 64;
 /// volumes that were rolled back are noticed by more leaders.
 pub const ENDS_OBJECTS_READ: u64 = 16;
 
-/// How many log objects of a life are read ahead of those that are known to be needless.
-pub const REVIEWED_AHEAD: u64 = 16;
-
 /// How many log objects of a life one review passes at most: what it finds is removed before the next one. A busy node writes 90,000 a day.
 pub const REVIEWED_MAX: u64 = 5_000_000;
 

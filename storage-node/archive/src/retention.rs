@@ -12,7 +12,7 @@
 //! - A checkpoint names files of its own and of the one before it, and no others. So what the first one that is kept does not name, none after it will.
 //! - A log object goes only if checkpoints hold all of its entries.
 //! - A backup is recorded only while all that it needs is kept without it.
-//! - What cannot be read keeps all that it might name.
+//! - What cannot be read keeps all that it might name. It is passed once later objects show that no restore needs it, and is named as an obstacle until then.
 //!
 //! So a DELETE may be late, repeated, or sent by somebody who does not lead any more. No safety rests on clocks, lists or conditions.
 //!
@@ -20,6 +20,7 @@
 
 mod held;
 mod horizon;
+mod obstacles;
 mod review;
 mod sweep;
 

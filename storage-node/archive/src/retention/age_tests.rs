@@ -234,3 +234,22 @@ fn the_log_of_a_dropped_life_is_kept_and_trimmed_like_any_other() {
     assert_eq!(archive.newest.first_log(LifeId(1)), 3 * OBJECTS - crate::limits::ENDS_OBJECTS_READ);
     assert!(archive.newest.first_document() >= dropped_in, "no restore reads it any more");
 }
+
+#[test]
+fn lost_cluster_documents_and_log_objects_are_passed() {
+    let run = |lost: &[Name], bytes| {
+        let mut archive = Archive::new();
+        archive.restart();
+        archive.run(2);
+        archive.restart();
+        lost.iter().for_each(|name| archive.replace(*name, bytes));
+        archive.run(DAY + 3);
+        archive.newest.retention
+    };
+    // These are all the documents that name the second life.
+    let documents = (1..=3).map(|number| Name::Cluster(INCARNATION, number));
+    let lost = Vec::from_iter(documents.chain((0..40).map(|seq| Name::Log(INCARNATION, LifeId(2), seq))));
+    for bytes in [None, Some("damaged")] {
+        assert_eq!(run(&lost, bytes), run(&[], None));
+    }
+}

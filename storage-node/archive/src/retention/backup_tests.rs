@@ -376,3 +376,16 @@ fn a_backup_and_a_trim_that_passes_it_are_never_both_agreed() {
     let mut kept = Retention::default();
     assert_eq!((0..2_000).try_for_each(|time_ms| kept.record(&Backup { time_ms, ..Backup::default() })), Err(BackupRefusal::Full));
 }
+
+#[test]
+fn the_files_of_lost_checkpoint_documents_are_freed() {
+    let keys = |lost: &[(u64, Option<&'static str>)]| {
+        let mut cluster = Cluster::of_days(3);
+        for (number, bytes) in lost {
+            cluster.replace(Name::Checkpoint(INCARNATION, ShardId(1), *number), bytes.map(Into::into));
+        }
+        (0..8 * 24).for_each(|_| cluster.run_hour());
+        cluster.world.bucket.keys()
+    };
+    assert_eq!(keys(&[(1, None), (2, None), (3, None), (5, Some("damaged")), (6, Some("damaged"))]), keys(&[]));
+}

@@ -1,56 +1,116 @@
 //! Which of the log objects that a review passes are held by backups.
 
 use crate::{
+    Cut,
     format::{
-        documents::{Backup, CheckpointDocument, Retention},
+        documents::{Backup, Retention},
         layout::LifeId,
-        log_object::{Footer, RunSummary},
+        log_object::Footer,
         log_ranges::LogRanges,
     },
-    limits::{BACKUP_LOG_GAP_MAX, BACKUP_RANGES_MAX},
+    limits::{BACKUP_LOG_GAP_MAX, BACKUP_RANGES_MAX, CLOCK_ERROR_MS},
+    read::survey::Source,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{
-    ShardId,
+    Hlc, ShardId,
     planted::{Mistake, planted},
 };
 
 /// What a review has found out for the backups of its document.
 #[derive(Debug, Default)]
 pub(super) struct HeldLog {
-    /// The last index in each checkpoint of a backup. One that cannot be read counts as empty.
-    pub(super) indexes: BTreeMap<(ShardId, u64), u64>,
+    /// The backups of each shard, in the order of their checkpoints. So a search ends at the first checkpoint that is late enough, and few are read.
+    holders: BTreeMap<ShardId, Vec<Holder>>,
+    positions: Positions,
     /// The objects that a backup needs, by its place in the document. Each range begins and ends with a needed one.
     objects: BTreeMap<usize, LogRanges>,
     /// How many ranges these are together.
     ranges: usize,
 }
 
+/// A backup of one shard.
+#[derive(Debug)]
+struct Holder {
+    checkpoint: u64,
+    /// Its place in the document.
+    place: usize,
+    /// The latest moment of this backup and the holders before it.
+    latest_ms: u64,
+}
+
+/// The positions of the checkpoints that were read. One that cannot be read counts as empty.
+#[derive(Debug, Default)]
+struct Positions(BTreeMap<(ShardId, u64), Cut>);
+
+impl Positions {
+    async fn read(&mut self, source: &Source, shard: ShardId, number: u64) -> Cut {
+        if let Some(at) = self.0.get(&(shard, number)) {
+            return *at;
+        }
+        let at = source.checkpoint(shard, number).await.whole().map(|document| document.at).unwrap_or_default();
+        self.0.insert((shard, number), at);
+        at
+    }
+}
+
 impl HeldLog {
-    /// Makes a checkpoint the base of each backup that it holds no later write than. An idle shard goes on logging entries that repeat its last
-    /// HLC, and the backup would hold all of them.
-    pub(super) fn advance(&mut self, backups: &mut [Backup], checkpoint: &CheckpointDocument) {
-        self.indexes.insert((checkpoint.shard, checkpoint.number), checkpoint.at.index);
-        for backup in backups.iter_mut().filter(|backup| checkpoint.at.hlc.millis() <= backup.time_ms) {
-            backup.checkpoints.entry(checkpoint.shard).and_modify(|number| *number = checkpoint.number.max(*number));
+    /// Moves each backup of a shard to the last of the `old` checkpoints that holds no later write. An idle shard goes on logging entries that
+    /// repeat its last HLC, and the backup would hold all of them.
+    pub(super) fn add_shard(&mut self, shard: ShardId, old: &[(u64, Cut)], backups: &mut [Backup]) {
+        self.positions.0.extend(old.iter().map(|(number, at)| ((shard, *number), *at)));
+        let holders = self.holders.entry(shard).or_default();
+        for (place, backup) in backups.iter_mut().enumerate() {
+            let Some(number) = backup.checkpoints.get_mut(&shard) else { continue };
+            let within = &old[..old.partition_point(|(_, at)| at.hlc.millis() <= backup.time_ms)];
+            *number = within.last().map_or(0, |(last, _)| *last).max(*number);
+            holders.push(Holder { checkpoint: *number, place, latest_ms: backup.time_ms });
+        }
+        holders.sort_by_key(|holder| holder.checkpoint);
+        let mut latest_ms = 0;
+        for holder in holders {
+            latest_ms = holder.latest_ms.max(latest_ms);
+            holder.latest_ms = latest_ms;
         }
     }
 
     /// Notes an object for each backup that has entries in it, between its checkpoint and its moment.
-    pub(super) fn note(&mut self, backups: &[Backup], footer: &Footer) {
-        for (place, backup) in backups.iter().enumerate() {
-            let is_needed = |run: &RunSummary| {
-                let base = |number: &u64| self.indexes.get(&(run.shard, *number)).copied().unwrap_or(0);
-                run.first_hlc.millis() <= backup.time_ms && backup.checkpoints.get(&run.shard).is_some_and(|number| run.last > base(number))
-            };
-            if footer.runs.iter().any(is_needed) && !planted(Mistake::BackupLogRemoved) {
-                self.hold(place, footer.at.life, footer.at.seq);
+    pub(super) async fn note(&mut self, source: &Source, backups: &[Backup], footer: &Footer) {
+        let mut places = BTreeSet::new();
+        for run in &footer.runs {
+            let (Some(holders), first_ms) = (self.holders.get(&run.shard), run.first_hlc.millis()) else { continue };
+            for holder in &holders[holders.partition_point(|holder| holder.latest_ms < first_ms)..] {
+                let base = self.positions.read(source, run.shard, holder.checkpoint).await;
+                if (run.fork_epoch, run.last) <= (base.fork_epoch, base.index) {
+                    break;
+                }
+                if first_ms <= backups[holder.place].time_ms && !planted(Mistake::BackupLogRemoved) {
+                    places.insert(holder.place);
+                }
             }
         }
+        places.into_iter().for_each(|place| self.hold(place, footer.at.life, footer.at.seq));
+    }
+
+    /// The places of the backups that may have entries in an unreadable object, which was made between these times.
+    pub(super) async fn affected(&mut self, source: &Source, backups: &[Backup], from: Hlc, until: Hlc) -> BTreeSet<usize> {
+        let mut places = BTreeSet::new();
+        for (shard, holders) in &self.holders {
+            for holder in holders {
+                if places.contains(&holder.place) || backups[holder.place].recorded_ms + CLOCK_ERROR_MS < from.millis() {
+                    continue;
+                }
+                if self.positions.read(source, *shard, holder.checkpoint).await.hlc > until {
+                    break;
+                }
+                places.insert(holder.place);
+            }
+        }
+        places
     }
 
     /// Joins ranges as the document will, so that memory does not grow with the number of objects.
-    fn hold(&mut self, place: usize, life: LifeId, seq: u64) {
+    pub(super) fn hold(&mut self, place: usize, life: LifeId, seq: u64) {
         let held = self.objects.entry(place).or_default();
         let joined = held.at_or_before(life, seq).filter(|_| self.ranges >= BACKUP_RANGES_MAX);
         self.ranges -= held.ranges().len();

@@ -1,23 +1,30 @@
 //! How far an archive may be trimmed: reads checkpoints and the ends of log objects, each once in its life.
 
-use super::held::HeldLog;
+use super::{held::HeldLog, obstacles::Obstacles};
 use crate::{
-    Answered, Call, Cut, Place, TaskEvent,
+    Call, Cut, Place, TaskEvent,
     format::{
-        documents::{CheckpointDocument, ClusterDocument, Document, Retention},
+        documents::{Backup, ClusterDocument, ParentReference, Retention, ShardDocument},
         layout::{Layout, LifeId, Name},
-        log_object::{self, End, Footer, LogPlace},
+        log_object::Footer,
     },
-    limits::{DAMAGED_READS_MAX, ENDS_OBJECTS_READ, FOOTER_GUESS_BYTES, LOG_UPLOADS_MAX, REVIEWED_AHEAD, REVIEWED_MAX, SURVEY_CALLS_MAX},
-    store::{ErrorClass, ObjectError, Range, Request, Response},
-    task::calls::{Backoff, Calls},
+    limits::{ENDS_OBJECTS_READ, FOOTER_GUESS_BYTES, LIVES_MARGIN_MS, REVIEWED_MAX},
+    read::survey::{LogCursor, LogItem, Source},
+    store::{ObjectError, Range},
+    task::{Object, Task},
 };
-use bytes::Bytes;
+use futures_util::{
+    future::{join, join_all},
+    lock::Mutex,
+};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::{
-    IncarnationId, ShardId,
+    Hlc, ShardId,
     planted::{Mistake, planted},
 };
+
+/// A shard is named as an obstacle if it needs log from this long before the previous floor, in milliseconds.
+const OVERDUE_MS: u64 = 24 * 3_600_000;
 
 /// Whose archive is reviewed, and for which floor.
 #[derive(Clone, Debug)]
@@ -34,75 +41,54 @@ pub struct Subject {
     pub pinned: BTreeMap<ShardId, u64>,
 }
 
-#[derive(Clone, Copy, Debug)]
-enum Ask {
-    Cluster(u64),
-    Checkpoint(ShardId, u64),
-    /// A checkpoint of a backup.
-    Held(ShardId, u64),
-    /// The end of a log object: so many of its last bytes.
-    Log(LifeId, u64, u64),
-    /// Whether a life has log objects behind this one: a long row of lost objects looks like its end.
-    Behind(LifeId, u64),
+/// Finds out what must be kept.
+#[derive(Debug)]
+pub struct Review {
+    task: Task<Retention>,
+    obstacles: Obstacles,
+}
+
+impl Review {
+    /// Has read nothing; begins with the first [`TaskEvent::Tick`].
+    pub fn new(subject: Subject) -> Review {
+        let at = ParentReference { place: subject.place.clone(), path: subject.layout.clone(), incarnation: subject.document.incarnation };
+        let obstacles = Obstacles::default();
+        let task = Task::new(|client| {
+            Reviewer { source: Source::new(&client, at), subject, bases: BTreeMap::new(), obstacles: obstacles.clone() }.run()
+        });
+        Review { task, obstacles }
+    }
+
+    /// What keeps it from going on, while the store fails.
+    pub fn problem(&self) -> Option<&ObjectError> {
+        self.task.problem()
+    }
+
+    /// Why more is kept than the floor needs, in a few sentences with cause and remedy. Complete once it has finished.
+    pub fn obstacles(&self) -> Vec<String> {
+        self.obstacles.sentences()
+    }
+
+    /// What must be kept, once all is read.
+    pub fn finished(&self) -> Option<Retention> {
+        self.task.finished().cloned()
+    }
+
+    /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
+    pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<Call> {
+        self.task.step(now_ms, event)
+    }
 }
 
 /// The log of one life.
-#[derive(Clone, Debug, Default)]
 struct Life {
-    /// The first object that is kept today.
-    first: u64,
-    /// No object before this one is needed.
-    end: u64,
-    /// The next one to read.
-    next: u64,
-    /// Objects behind `end` that are not needed either.
-    needless: BTreeSet<u64>,
-    /// How many objects were found needless or absent.
-    passed: u64,
+    /// The first object to keep.
+    kept: u64,
     /// Whether all of its objects are known, and none is needed.
     is_spent: bool,
 }
 
-/// What a review finds at the name of a log object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Finding {
-    Needless,
-    /// Or unreadable.
-    Needed,
-    Absent,
-}
-
-impl Life {
-    /// What to read now.
-    fn take_next(&mut self) -> std::ops::Range<u64> {
-        let from = self.next;
-        self.next = from.max((self.end + REVIEWED_AHEAD).min(self.first + REVIEWED_MAX));
-        from..self.next
-    }
-
-    fn note(&mut self, seq: u64, finding: Finding) {
-        self.passed += u64::from(finding != Finding::Needed);
-        if finding == Finding::Needless {
-            self.needless.insert(seq);
-        }
-        while self.needless.remove(&self.end) {
-            self.end += 1;
-        }
-    }
-
-    /// Whether all is read and nothing of it is needed, and behind the end lies at most what was on its way when the life ended.
-    fn seems_spent(&self) -> bool {
-        self.first + self.passed == self.end + REVIEWED_AHEAD && self.needless.iter().all(|seq| *seq < self.end + LOG_UPLOADS_MAX as u64)
-    }
-
-    /// The first object to keep: the last ones tell whether volumes were rolled back, needed or not.
-    fn kept(&self) -> u64 {
-        self.first.max(self.end.saturating_sub(ENDS_OBJECTS_READ))
-    }
-}
-
 /// What a review needs of a cluster document.
-#[derive(Debug)]
 struct Named {
     lives: BTreeSet<LifeId>,
     floor_ms: u64,
@@ -110,231 +96,111 @@ struct Named {
 
 impl Named {
     fn by(document: &ClusterDocument) -> Named {
-        Named { lives: document.lives.iter().map(|life| life.life).collect(), floor_ms: document.floor_ms() }
+        Named { lives: document.life_ids(), floor_ms: document.floor_ms() }
     }
 }
 
-/// Finds out what must be kept.
-#[derive(Debug)]
-pub struct Review {
+struct Reviewer {
+    source: Source,
     subject: Subject,
-    checkpoints: BTreeMap<ShardId, (u64, Cut)>,
-    /// The log of each life; empty until checkpoints are known.
-    log: BTreeMap<LifeId, Life>,
-    /// The cluster documents that count and could be read, by number.
-    documents: BTreeMap<u64, Named>,
-    held: HeldLog,
-    queue: VecDeque<(Ask, u32)>,
-    calls: Calls<(Ask, u32)>,
-    backoff: Backoff,
-    problem: Option<ObjectError>,
+    /// The position of the first checkpoint to keep, for each shard that has a readable one below the floor.
+    bases: BTreeMap<ShardId, Cut>,
+    obstacles: Obstacles,
 }
 
-impl Review {
-    /// Has read nothing; begins with the first [`TaskEvent::Tick`].
-    pub fn new(subject: Subject) -> Review {
-        let document = &subject.document;
-        let known = document.retention.clone().unwrap_or_default();
-        let first = |shard: ShardId| known.checkpoints.get(&shard).copied().unwrap_or(0);
-        let mut queue: VecDeque<(Ask, u32)> =
-            (document.first_document()..document.number).map(|number| (Ask::Cluster(number), 0)).collect();
-        queue.extend(document.shards.iter().map(|shard| (Ask::Checkpoint(shard.shard, first(shard.shard)), 0)));
-        queue.extend(known.backup_checkpoints().into_iter().map(|(shard, number)| (Ask::Held(shard, number), 0)));
-        Review {
-            held: HeldLog::default(),
-            documents: BTreeMap::from([(document.number, Named::by(document))]),
-            subject,
-            checkpoints: BTreeMap::new(),
-            log: BTreeMap::new(),
-            queue,
-            calls: Calls::default(),
-            backoff: Backoff::default(),
-            problem: None,
+impl Reviewer {
+    async fn run(mut self) -> Retention {
+        // What cannot be read today stays as it was agreed before.
+        let mut kept = Retention { floor_ms: self.subject.floor_ms, ..self.subject.document.retention.clone().unwrap_or_default() };
+        self.trim(&mut kept).await;
+        kept
+    }
+
+    async fn trim(&mut self, kept: &mut Retention) {
+        let (newest, mut held) = (&self.subject.document, HeldLog::default());
+        let checkpoints = join_all(newest.shards.iter().map(|shard| self.old_checkpoints(shard)));
+        let (documents, checkpoints) = join(self.documents(), checkpoints).await;
+        for (shard, old) in newest.shards.iter().map(|shard| shard.shard).zip(checkpoints) {
+            held.add_shard(shard, &old, &mut kept.backups);
+            if let Some((number, at)) = old.last() {
+                kept.checkpoints.insert(shard, *number);
+                self.bases.insert(shard, *at);
+            }
+            if self.has_ended(shard) && !kept.backups.iter().any(|backup| backup.checkpoints.contains_key(&shard)) {
+                kept.gone.insert(shard);
+            }
         }
-    }
 
-    /// What keeps it from going on, while the store fails.
-    pub fn problem(&self) -> Option<&ObjectError> {
-        self.problem.as_ref()
-    }
+        let lives: BTreeSet<LifeId> = documents.iter().flat_map(|named| &named.lives).copied().collect();
+        let held = Mutex::new(held);
+        let logs = join_all(lives.iter().map(|life| self.review_log(*life, &held, &kept.backups))).await;
+        let (held, logs) = (held.into_inner(), BTreeMap::from_iter(lives.into_iter().zip(logs)));
+        kept.log.extend(logs.iter().map(|(life, log)| (*life, log.kept)).filter(|(_, first)| *first > 0));
+        held.add_to(kept, |life| newest.first_log(life));
 
-    /// What must be kept, once all is read.
-    pub fn finished(&self) -> Option<Retention> {
-        let is_over = self.queue.is_empty() && self.calls.len() == 0 && (!self.log.is_empty() || self.lives().is_empty());
-        is_over.then(|| {
-            // What cannot be read today stays as it was agreed before.
-            let mut kept = self.subject.document.retention.clone().unwrap_or_default();
-            kept.floor_ms = self.subject.floor_ms;
-            kept.checkpoints.extend(self.checkpoints.iter().map(|(shard, (number, _))| (*shard, *number)));
-            kept.log.extend(self.log.iter().map(|(life, log)| (*life, log.kept())).filter(|(_, first)| *first > 0));
-            kept.first_document = Some(self.first_document()).filter(|first| *first > 0);
-            kept.gone.extend(self.gone());
-            self.held.add_to(&mut kept, |life| self.subject.document.first_log(life));
-            kept
-        })
-    }
-
-    /// The shards that no moment and no backup needs any more.
-    fn gone(&self) -> impl Iterator<Item = ShardId> {
-        let Subject { document, floor_ms, pinned, .. } = &self.subject;
-        let is_held =
-            |shard: &ShardId| pinned.contains_key(shard) || document.backups().iter().any(|backup| backup.checkpoints.contains_key(shard));
-        document.shards.iter().map(|shard| shard.shard).filter(move |shard| document.has_ended(*shard, *floor_ms) && !is_held(shard))
-    }
-
-    fn lives(&self) -> BTreeSet<LifeId> {
-        self.documents.values().flat_map(|named| &named.lives).copied().collect()
-    }
-
-    /// Passes each cluster document whose lives are spent or named by the next one, too.
-    fn first_document(&self) -> u64 {
-        let newest = &self.subject.document;
         // A backup does not name the last objects of a life, which stay anyway: surveys find them only while the life counts.
-        let is_spent = |life: &LifeId| self.log.get(life).is_some_and(|log| log.is_spent && !self.held.has_from(*life, log.kept()));
-        let mut first = newest.first_document();
-        while let (Some(named), Some(next)) = (self.documents.get(&first), self.documents.get(&(first + 1)))
-            // Late gossip can replace a life that still runs, until it is heard again: only one that was replaced before the last trim has ended.
-            && named.floor_ms < newest.floor_ms()
-            && named.lives.difference(&next.lives).all(is_spent)
-        {
-            first += 1;
-        }
-        first
+        let is_spent = |life: &LifeId| logs[life].is_spent && !held.has_from(*life, logs[life].kept);
+        // Late gossip can replace a life that still runs, until it is heard again: only one that was replaced before the last trim has ended.
+        let is_passed = |pair: &&[Named]| pair[0].floor_ms < newest.floor_ms() && pair[0].lives.difference(&pair[1].lives).all(is_spent);
+        let passed = documents.windows(2).take_while(is_passed).count() as u64;
+        kept.first_document = Some(newest.first_document() + passed).filter(|first| *first > 0);
     }
 
-    /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
-    pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<Call> {
-        if let TaskEvent::Answered { id, answered } = event
-            && let Some((ask, reads)) = self.calls.end(id)
-        {
-            match self.answered(ask, reads, answered) {
-                Ok(()) => {
-                    self.backoff.succeed();
-                    self.problem = None;
-                }
-                Err(error) => {
-                    self.backoff.fail(now_ms);
-                    self.problem = Some(error);
-                    self.queue.push_front((ask, reads));
-                }
-            }
+    /// The cluster documents that count, in order. One that cannot be read is taken for its successor, plus all listed lives that no document names.
+    async fn documents(&self) -> Vec<Named> {
+        let newest = &self.subject.document;
+        let read = |number| async move { self.source.cluster(number).await.whole().as_ref().map(Named::by) };
+        let earlier = join_all((newest.first_document()..newest.number).map(read)).await;
+        let mut unnamed = if earlier.iter().all(Option::is_some) { BTreeSet::new() } else { self.source.listed_lives().await };
+        unnamed.retain(|life| !newest.names(*life) && earlier.iter().flatten().all(|named| !named.lives.contains(life)));
+        let mut documents = VecDeque::from([Named::by(newest)]);
+        for named in earlier.into_iter().rev() {
+            let next = &documents[0];
+            documents.push_front(named.unwrap_or_else(|| Named { lives: &next.lives | &unnamed, floor_ms: next.floor_ms }));
         }
-        if self.queue.is_empty() && self.calls.len() == 0 && self.log.is_empty() {
-            self.begin_log();
-        }
-        let mut calls = Vec::new();
-        while self.backoff.is_due(now_ms)
-            && self.calls.len() < SURVEY_CALLS_MAX
-            && let Some((ask, reads)) = self.queue.pop_front()
-        {
-            let key = self.subject.layout.key(self.name(ask));
-            let request = match ask {
-                Ask::Cluster(_) | Ask::Checkpoint(..) | Ask::Held(..) => Request::get(key),
-                Ask::Log(_, _, length) => Request::Get { key, range: Range::Last(length) },
-                Ask::Behind(life, _) => {
-                    Request::List { prefix: self.subject.layout.log_prefix(self.incarnation(), life), after: Some(key) }
-                }
-            };
-            let (id, place) = (self.calls.begin((ask, reads)), self.subject.place.clone());
-            calls.push(Call { id, place, request });
-        }
-        calls
+        documents.into()
     }
 
-    fn incarnation(&self) -> IncarnationId {
-        self.subject.document.incarnation
-    }
-
-    fn name(&self, ask: Ask) -> Name {
-        match ask {
-            Ask::Cluster(number) => Name::Cluster(self.incarnation(), number),
-            Ask::Checkpoint(shard, number) | Ask::Held(shard, number) => Name::Checkpoint(self.incarnation(), shard, number),
-            Ask::Log(life, seq, _) | Ask::Behind(life, seq) => Name::Log(self.incarnation(), life, seq),
-        }
-    }
-
-    /// All checkpoints are known: goes on to the log, from where it was trimmed last.
-    fn begin_log(&mut self) {
-        let known = self.subject.document.retention.as_ref();
-        for life in &self.lives() {
-            let first = known.and_then(|known| known.log.get(life)).copied().unwrap_or(0);
-            let mut log = Life { first, end: first, next: first, ..Life::default() };
-            self.queue.extend(log.take_next().map(|seq| (Ask::Log(*life, seq, FOOTER_GUESS_BYTES), 0)));
-            self.log.insert(*life, log);
-        }
-    }
-
-    fn answered(&mut self, ask: Ask, reads: u32, answered: Answered) -> Result<(), ObjectError> {
-        if let (Ask::Behind(life, _), Ok(Response::Page { objects, more })) = (ask, &answered) {
-            self.log.entry(life).or_default().is_spent = objects.is_empty() && !more;
-            return Ok(());
-        }
-        let (bytes, size) = match answered {
-            Ok(Response::Bytes { bytes, size }) => (bytes, size),
-            Ok(other) => {
-                return Err(ObjectError::new(ErrorClass::Internal, format!("not an answer to a read: {} bytes", other.size())));
-            }
-            Err(error) if error.is_not_found() => {
-                self.keep(ask, Finding::Absent);
-                return Ok(());
-            }
-            Err(error) => return Err(error),
-        };
-        if !self.read(ask, bytes, size) {
-            match reads + 1 {
-                DAMAGED_READS_MAX => self.keep(ask, Finding::Needed),
-                reads => self.queue.push_back((ask, reads)),
-            }
-        }
-        Ok(())
-    }
-
-    /// An object is not there, or cannot be read: it and all behind it are kept.
-    fn keep(&mut self, ask: Ask, finding: Finding) {
-        if let Ask::Log(life, seq, _) = ask {
-            self.note(life, seq, finding);
-        }
-    }
-
-    /// Takes in what an object says; whether it is what was stored.
-    fn read(&mut self, ask: Ask, bytes: Bytes, size: u64) -> bool {
-        match ask {
-            Ask::Behind(..) => false,
-            Ask::Held(shard, number) => {
-                CheckpointDocument::decode(&bytes).map(|document| self.held.indexes.insert((shard, number), document.at.index)).is_ok()
-            }
-            Ask::Cluster(number) => {
-                ClusterDocument::decode(&bytes).map(|document| self.documents.insert(number, Named::by(&document))).is_ok()
-            }
-            Ask::Checkpoint(shard, number) => {
-                let Ok(document) = CheckpointDocument::decode(&bytes) else { return false };
-                let is_pinned = self.subject.pinned.get(&shard).is_some_and(|first| *first < number);
-                let is_old = document.at.hlc.millis() <= self.subject.floor_ms || planted(Mistake::TrimmedTooFar);
-                let fork_epoch = self.subject.document.shard(shard).map_or(0, |of| of.fork_epoch_of(document.at.index));
-                if document.at.fork_epoch != fork_epoch {
-                    // No restore begins with it: a forced recovery has left it behind, or is not published yet.
-                    self.queue.push_back((Ask::Checkpoint(shard, number + 1), 0));
-                } else if is_old && !is_pinned && document.at.index <= self.needed_by_children(shard) {
-                    self.held.advance(&mut self.subject.document.retention.get_or_insert_default().backups, &document);
-                    self.checkpoints.insert(shard, (number, document.at));
-                    self.queue.push_back((Ask::Checkpoint(shard, number + 1), 0));
-                }
-                true
-            }
-            Ask::Log(life, seq, _) => {
-                let at = LogPlace { incarnation: self.incarnation(), life, seq };
-                match log_object::decode_end(bytes, size, at) {
-                    Ok(End::Footer(footer)) if self.is_needless(&footer) => {
-                        self.held.note(self.subject.document.backups(), &footer);
-                        self.note(life, seq, Finding::Needless);
+    /// The checkpoints that may be the first one kept, ascending. Each makes all before it needless, whether these can be read or not.
+    async fn old_checkpoints(&self, described: &ShardDocument) -> Vec<(u64, Cut)> {
+        let (Subject { document, floor_ms, pinned, .. }, shard) = (&self.subject, described.shard);
+        let (first, index_max) = (document.first_checkpoint(shard), self.needed_by_children(shard));
+        let is_trimmed = document.retention.as_ref().is_some_and(|kept| kept.checkpoints.contains_key(&shard));
+        let (mut old, mut lost, mut next) = (Vec::new(), None, Some(first));
+        while let Some(number) = next.filter(|number| pinned.get(&shard).is_none_or(|pinned| number <= pinned)) {
+            next = Some(number + 1);
+            match self.source.checkpoint(shard, number).await {
+                // No restore begins with it: a forced recovery has left it behind, or is not published yet.
+                Object::Whole(checkpoint) if checkpoint.at.fork_epoch != described.fork_epoch_of(checkpoint.at.index) => {}
+                Object::Whole(checkpoint) => {
+                    let is_old = checkpoint.at.hlc.millis() <= *floor_ms || planted(Mistake::TrimmedTooFar);
+                    if !is_old || checkpoint.at.index > index_max {
+                        break;
                     }
-                    Ok(End::Footer(_)) => self.note(life, seq, Finding::Needed),
-                    Ok(End::Longer(length)) => self.queue.push_front((Ask::Log(life, seq, length), 0)),
-                    Err(_) => return false,
+                    old.push((number, checkpoint.at));
+                    lost = None;
                 }
-                true
+                Object::Damaged => lost = Some(number),
+                Object::Absent => {
+                    next = self.listed_checkpoint_after(shard, number).await;
+                    if next.is_some() || (is_trimmed && number == first) {
+                        lost = Some(number);
+                    }
+                }
             }
         }
+        if let Some(number) = lost.filter(|_| !self.has_ended(shard)) {
+            let key = self.source.checkpoint_key(shard, number);
+            self.obstacles.note_lost(&key, "the log of its shard stays", "wait until a later checkpoint is older than the retention");
+        }
+        old
+    }
+
+    async fn listed_checkpoint_after(&self, shard: ShardId, number: u64) -> Option<u64> {
+        let Source { client, at } = &self.source;
+        let (prefix, after) = (at.path.checkpoint_prefix(at.incarnation, shard), self.source.checkpoint_key(shard, number));
+        let page = client.pages(&at.place, prefix, Some(after)).next().await?;
+        page.iter().find_map(|object| if let Ok(Name::Checkpoint(_, _, later)) = at.path.parse(&object.key) { Some(later) } else { None })
     }
 
     /// The index that the first kept checkpoint of a shard must not pass: a child is restored from it until it has one of its own below the floor.
@@ -344,22 +210,90 @@ impl Review {
         document.children_of(parent).filter(|child| !has_base(child.shard)).map(|child| child.start.index).min().unwrap_or(u64::MAX)
     }
 
-    /// Whether the checkpoints that are kept hold all entries of a log object, but for those of tables that ended before the floor.
-    fn is_needless(&self, footer: &Footer) -> bool {
-        footer.runs.iter().all(|run| {
-            let base = self.checkpoints.get(&run.shard);
-            let has_ended =
-                self.subject.document.has_ended(run.shard, self.subject.floor_ms) && !self.subject.pinned.contains_key(&run.shard);
-            has_ended || base.is_some_and(|(_, at)| (run.fork_epoch, run.last) <= (at.fork_epoch, at.index))
-        })
+    /// Reads the log of a life from where it was trimmed last, up to the first object that is needed.
+    async fn review_log(&self, life: LifeId, held: &Mutex<HeldLog>, backups: &[Backup]) -> Life {
+        let first = self.subject.document.first_log(life);
+        let mut cursor = LogCursor::new(self.source.clone(), life, first, Range::Last(FOOTER_GUESS_BYTES));
+        // The last readable objects stay, needed or not: they tell whether volumes were rolled back.
+        let mut last: VecDeque<u64> = VecDeque::new();
+        let (mut end, mut made, mut ends_lost) = (first, None, false);
+        let is_read = 'log: loop {
+            if cursor.is_over() || end >= first + REVIEWED_MAX {
+                break cursor.is_over();
+            }
+            let items = cursor.next_batch().await;
+            for item in items {
+                ends_lost = !matches!(item, LogItem::Whole(..));
+                let LogItem::Whole(footer, _) = item else { continue };
+                let mut held = held.lock().await;
+                if self.is_needed(&footer) || (end < footer.at.seq && !self.pass_lost(end, made, &footer, &mut held, backups).await) {
+                    break 'log false;
+                }
+                held.note(&self.source, backups, &footer).await;
+                (end, made) = (footer.at.seq + 1, Some(footer.made));
+                last.push_front(footer.at.seq);
+                last.truncate(ENDS_OBJECTS_READ as usize);
+            }
+        };
+        if is_read && ends_lost {
+            let key = self.source.log_key(life, end);
+            self.obstacles.note(format!("{key} is damaged, and no later object tells its age, so the end of that log stays: put it back"));
+        }
+        Life { kept: last.back().copied().unwrap_or(first), is_spent: is_read && !ends_lost }
     }
 
-    fn note(&mut self, life: LifeId, seq: u64, finding: Finding) {
-        let Some(log) = self.log.get_mut(&life) else { return };
-        log.note(seq, finding);
-        if log.seems_spent() {
-            self.queue.push_back((Ask::Behind(life, log.next - 1), 0));
+    /// Whether a log object has an entry that no kept checkpoint holds, but for those of tables that ended before the floor.
+    fn is_needed(&self, footer: &Footer) -> bool {
+        let needed = footer.runs.iter().find(|run| {
+            self.bases.get(&run.shard).is_none_or(|at| (run.fork_epoch, run.last) > (at.fork_epoch, at.index)) && !self.has_ended(run.shard)
+        });
+        if let Some(run) = needed.filter(|_| footer.made.millis() + OVERDUE_MS < self.subject.document.floor_ms()) {
+            self.obstacles.note(format!(
+                "shard {} needs log from over a day before the retention began, so all later log stays: check that it and the shards split from it make checkpoints",
+                run.shard
+            ));
         }
-        self.queue.extend(log.take_next().map(|seq| (Ask::Log(life, seq, FOOTER_GUESS_BYTES), 0)));
+        needed.is_some()
+    }
+
+    /// Passes the unreadable objects from `from` up to `next`, unless that could hide a lost write from a restore. They hold no entry that is
+    /// later than `next`. `made_before` is the time of the object before them.
+    async fn pass_lost(&self, from: u64, made_before: Option<Hlc>, next: &Footer, held: &mut HeldLog, backups: &[Backup]) -> bool {
+        let (key, effect) = (self.source.log_key(next.at.life, from), "the later log of its process stays");
+        let shards = &self.subject.document.shards;
+        if let Some(open) = shards.iter().find(|shard| !self.has_ended(shard.shard) && self.replayed_from(shard) <= next.made) {
+            let remedy = format!("write to shard {} and wait until its next checkpoint is older than the retention", open.shard);
+            self.obstacles.note_lost(&key, effect, &remedy);
+            return false;
+        }
+        let affected = held.affected(&self.source, backups, made_before.unwrap_or(Hlc::ZERO), next.made).await;
+        // Without a lower bound, every older backup would count as damaged for good.
+        if let Some(newest) = affected.last().filter(|_| made_before.is_none()) {
+            self.obstacles.note_lost(&key, effect, &format!("delete the backups up to {}", backups[*newest].name));
+            return false;
+        }
+        // A restore of these backups goes on naming the objects.
+        for place in affected {
+            (from..next.at.seq).for_each(|seq| held.hold(place, next.at.life, seq));
+        }
+        true
+    }
+
+    /// No restore from the floor on replays an entry of the shard from before this time.
+    fn replayed_from(&self, shard: &ShardDocument) -> Hlc {
+        match (self.bases.get(&shard.shard), self.subject.document.table(shard.table)) {
+            (Some(base), _) => base.hlc,
+            (None, _) if shard.split_from.is_some() => shard.start.hlc,
+            // A table is created shortly before it serves.
+            (None, Some(table)) if shard.origin.is_none() => {
+                Hlc::from_millis(table.lifetime.since_ms.unwrap_or(self.subject.floor_ms).saturating_sub(LIVES_MARGIN_MS))
+            }
+            (None, _) => Hlc::ZERO,
+        }
+    }
+
+    /// Whether only recorded backups can still need a shard.
+    fn has_ended(&self, shard: ShardId) -> bool {
+        self.subject.document.has_ended(shard, self.subject.floor_ms) && !self.subject.pinned.contains_key(&shard)
     }
 }

@@ -1,17 +1,23 @@
 //! The removal of what an agreed document does not keep.
+//!
+//! The checkpoints that name a file are consecutive, from the one in its tag on. So the two kept checkpoints around an old one decide about its
+//! files, and those of other backups are not read.
 
+use super::obstacles::Obstacles;
 use crate::{
-    Answered, Call, Place, TaskEvent,
+    Call, Place, TaskEvent,
     format::{
-        documents::{CheckpointDocument, Document, Retention},
+        documents::{Digest, ParentReference, Retention},
         layout::{Layout, LifeId, Name, ObjectId, checkpoint_tag},
         log_ranges::LogRanges,
     },
-    limits::{DAMAGED_READS_MAX, SWEEP_CALLS_MAX},
-    store::{ErrorClass, Listed, ObjectError, Request, Response},
-    task::calls::{Backoff, Calls},
+    limits::SWEEP_CALLS_MAX,
+    read::survey::Source,
+    store::{ObjectError, Request},
+    task::{Object, Progress, Task},
 };
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use futures_util::future::join_all;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{IncarnationId, ShardId};
 
 /// How often a request is repeated before the sweep is given up: some minutes.
@@ -20,290 +26,238 @@ const TRIES_MAX: u32 = 60;
 /// The files of a shard that is gone are looked for up to this checkpoint: one a minute for two years.
 const GONE_CHECKPOINTS_MAX: u64 = 1 << 20;
 
-#[derive(Clone, Debug)]
-enum Ask {
-    /// The first checkpoint that is kept, or one of a backup before it.
-    Kept(ShardId, u64),
-    /// One after the first that is kept, if there is one.
-    Later(ShardId, u64),
-    /// Which checkpoints of a shard there are before the first that is kept, behind a key.
-    Checkpoints(ShardId, u64, Option<String>),
-    /// One of these.
-    Old(ShardId, u64),
-    /// Which log objects there are before the first that is kept, behind a key.
-    Log(LifeId, u64, Option<String>),
-    /// Which files there are, behind a key.
-    Files(Option<String>),
-    /// What lies below a prefix of a shard that is gone, behind a key.
-    Gone(String, Option<String>),
-    Delete(String),
-}
-
-/// What is removed next, when all before it is.
-#[derive(Clone, Debug)]
-enum Step {
-    Shard(ShardId, u64),
-    Checkpoints(ShardId, u64),
-    Files(Option<String>),
-    Old(ShardId, u64),
-    Document(ShardId, u64),
-    Gone(String, Option<String>),
-    Life(LifeId, u64, Option<String>),
-}
+/// The maximum number of a shard's backup checkpoints that are read only to find files which no document names. Each floor picks others.
+const SAMPLED_MAX: usize = 8;
 
 /// Removes what is not kept. A sweep that breaks off is begun anew: what is gone is found no more.
 #[derive(Debug)]
 pub struct Sweep {
-    place: Place,
-    layout: Layout,
-    incarnation: IncarnationId,
-    steps: VecDeque<Step>,
-    /// What backups keep.
-    held_checkpoints: BTreeSet<(ShardId, u64)>,
-    held_log: LogRanges,
-    /// The files of the kept checkpoints that were read.
-    kept: BTreeSet<ObjectId>,
-    /// How many of the checkpoints that [`Ask::Kept`] asked for were not read.
-    unread: usize,
-    /// Ranges of tags, first and last: a file that was uploaded for one of these checkpoints is in `kept`, or is garbage.
-    settled: BTreeMap<u64, u64>,
-    /// The files of the shard at hand that were removed.
-    removed: BTreeSet<ObjectId>,
-    objects: u64,
-    queue: VecDeque<(Ask, u32)>,
-    calls: Calls<(Ask, u32)>,
-    backoff: Backoff,
-    problem: Option<ObjectError>,
-    failure: Option<ObjectError>,
+    task: Task<()>,
+    /// What the last complete sweep was by.
+    swept: Progress<Retention>,
+    removed: Progress<u64>,
+    obstacles: Obstacles,
 }
 
 impl Sweep {
     /// By an agreed document that reads back. Begins with the first [`TaskEvent::Tick`].
     pub fn new(place: Place, layout: Layout, incarnation: IncarnationId, retention: &Retention) -> Sweep {
-        let shards = retention.checkpoints.iter().map(|(shard, first)| Step::Shard(*shard, *first));
-        let lives = retention.log.iter().map(|(life, first)| Step::Life(*life, *first, None));
-        let prefixes = |shard: &ShardId| [layout.checkpoint_prefix(incarnation, *shard), layout.segment_prefix(incarnation, *shard)];
-        let gone: Vec<Step> = retention.gone.iter().flat_map(prefixes).map(|prefix| Step::Gone(prefix, None)).collect();
-        Sweep {
-            place,
-            layout,
-            incarnation,
-            steps: shards.chain(gone).chain(lives).chain([Step::Files(None)]).collect(),
-            held_checkpoints: retention.backup_checkpoints(),
-            held_log: retention.backup_log(),
-            unread: 0,
-            settled: retention.gone.iter().map(|shard| (checkpoint_tag(*shard, 0), checkpoint_tag(*shard, GONE_CHECKPOINTS_MAX))).collect(),
-            kept: BTreeSet::new(),
-            removed: BTreeSet::new(),
-            objects: 0,
-            queue: VecDeque::new(),
-            calls: Calls::default(),
-            backoff: Backoff::default(),
-            problem: None,
-            failure: None,
-        }
+        let (swept, removed, obstacles) = (Progress::default(), Progress::default(), Obstacles::default());
+        let task = Task::new(|client| {
+            let source = Source::new(&client.limited(SWEEP_CALLS_MAX), ParentReference { place, path: layout, incarnation });
+            let (named, settled, damaged) = Default::default();
+            let sweeper = Sweeper { source, named, settled, damaged, removed: removed.clone(), obstacles: obstacles.clone() };
+            sweeper.run(retention.clone(), swept.clone())
+        });
+        Sweep { task: task.with_attempts(TRIES_MAX), swept, removed, obstacles }
     }
 
     /// Lists the log of each life only from where a sweep by `swept` ended, or from the first object that a backup has released since. That sweep must have
     /// finished without a failure. A store with versions is slow to list a range of deleted keys.
     #[must_use]
-    pub fn after(mut self, swept: &Retention) -> Sweep {
-        let held_then = swept.backup_log();
-        self.steps.retain_mut(|step| {
-            let Step::Life(life, first, after) = step else { return true };
-            let end = swept.log.get(life).copied().unwrap_or(0);
-            let start = held_then.first_not_in(&self.held_log, *life).map_or(end, |released| released.min(end));
-            *after = start.checked_sub(1).map(|seq| self.layout.key(Name::Log(self.incarnation, *life, seq)));
-            start < *first
-        });
+    pub fn after(self, swept: &Retention) -> Sweep {
+        self.swept.update(|known| known.clone_from(swept));
         self
     }
 
     /// What keeps it from going on, while the store fails.
     pub fn problem(&self) -> Option<&ObjectError> {
-        self.problem.as_ref()
+        self.task.problem()
     }
 
-    /// Why it was given up, if it was.
+    /// Why it was given up, if it was. What stays is garbage at the next sweep, too.
     pub fn failure(&self) -> Option<&ObjectError> {
-        self.failure.as_ref()
+        self.task.failure()
     }
 
-    /// How many objects were removed, once all are.
+    /// Why objects stay that are not kept, in a few sentences with cause and remedy. Complete once it has finished.
+    pub fn obstacles(&self) -> Vec<String> {
+        self.obstacles.sentences()
+    }
+
+    /// How many objects were removed, once it has ended.
     pub fn finished(&self) -> Option<u64> {
-        let is_over = self.steps.is_empty() && self.queue.is_empty() && self.calls.len() == 0;
-        is_over.then_some(self.objects)
+        (self.task.finished().is_some() || self.failure().is_some()).then(|| self.removed.get())
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
     pub fn step(&mut self, now_ms: u64, event: TaskEvent) -> Vec<Call> {
-        if let TaskEvent::Answered { id, answered } = event
-            && let Some((ask, reads)) = self.calls.end(id)
-        {
-            match self.answered(&ask, reads, answered) {
-                Ok(()) => {
-                    self.backoff.succeed();
-                    self.problem = None;
-                }
-                Err(error) => {
-                    self.backoff.fail(now_ms);
-                    self.problem = Some(error);
-                    if reads + 1 < TRIES_MAX {
-                        self.queue.push_front((ask, reads + 1));
-                    } else {
-                        // The store does not do it. What stays is garbage at the next sweep, too.
-                        self.failure = self.problem.clone();
-                        self.steps.clear();
-                        self.queue.clear();
-                        self.calls.retain(|_| false);
-                    }
-                }
+        self.task.step(now_ms, event)
+    }
+}
+
+struct Sweeper {
+    source: Source,
+    /// The files of the kept checkpoints that were read.
+    named: BTreeSet<ObjectId>,
+    /// Ranges of tags, first and last: a file that was uploaded for one of these checkpoints is in `named`, or is garbage.
+    settled: BTreeMap<u64, u64>,
+    /// The keys of old checkpoint documents that do not decode. Only tags tell their files.
+    damaged: Vec<String>,
+    removed: Progress<u64>,
+    obstacles: Obstacles,
+}
+
+impl Sweeper {
+    async fn run(mut self, kept: Retention, swept: Progress<Retention>) {
+        let (ParentReference { path, incarnation, .. }, swept) = (self.source.at.clone(), swept.get());
+        for (shard, first) in &kept.checkpoints {
+            self.sweep_shard(*shard, *first, &kept).await;
+        }
+        for shard in &kept.gone {
+            self.settled.insert(checkpoint_tag(*shard, 0), checkpoint_tag(*shard, GONE_CHECKPOINTS_MAX));
+            self.remove_listed(path.checkpoint_prefix(incarnation, *shard), |_| true).await;
+            self.remove_listed(path.segment_prefix(incarnation, *shard), |_| true).await;
+        }
+        let (held, held_before) = (kept.backup_log(), swept.backup_log());
+        for (life, first) in &kept.log {
+            let end = swept.log.get(life).copied().unwrap_or(0);
+            let start = held_before.first_not_in(&held, *life).map_or(end, |released| released.min(end));
+            if start < *first {
+                self.sweep_log(*life, start, *first, &held).await;
             }
         }
-        while self.queue.is_empty()
-            && self.calls.len() == 0
-            && let Some(step) = self.steps.pop_front()
-        {
-            self.begin(step);
+        if !self.settled.is_empty() {
+            self.remove_listed(path.file_prefix(incarnation), |name| self.is_unnamed_file(name)).await;
         }
-        let mut calls = Vec::new();
-        while self.backoff.is_due(now_ms)
-            && self.calls.len() < SWEEP_CALLS_MAX
-            && let Some((ask, reads)) = self.queue.pop_front()
-        {
-            let request = self.request(&ask);
-            calls.push(Call { id: self.calls.begin((ask, reads)), place: self.place.clone(), request });
+        self.remove(&self.damaged).await;
+    }
+
+    /// Removes the checkpoints before `first` that no backup holds.
+    async fn sweep_shard(&mut self, shard: ShardId, first: u64, retention: &Retention) {
+        let held = retention.backups.iter().filter_map(|backup| backup.checkpoints.get(&shard).copied());
+        let kept = Vec::from_iter(held.filter(|number| *number < first).chain([first]).collect::<BTreeSet<u64>>());
+        // The old checkpoints, by the kept ones before and behind them.
+        let mut gaps: BTreeMap<(Option<u64>, u64), Vec<u64>> = BTreeMap::new();
+        for number in self.listed_checkpoints(shard, first).await {
+            if let Err(place) = kept.binary_search(&number) {
+                gaps.entry((kept[..place].last().copied(), kept[place])).or_default().push(number);
+            }
         }
-        calls
-    }
 
-    fn begin(&mut self, step: Step) {
-        let ask = match step {
-            Step::Shard(shard, first) => {
-                self.removed.clear();
-                self.queue
-                    .extend(self.held_checkpoints.range((shard, 0)..(shard, first)).map(|(_, number)| (Ask::Kept(shard, *number), 0)));
-                self.unread = self.queue.len() + 1;
-                self.steps.push_front(Step::Checkpoints(shard, first));
-                Ask::Kept(shard, first)
+        let mut wanted: BTreeSet<u64> = gaps.keys().flat_map(|(before, behind)| before.iter().chain([behind])).copied().collect();
+        wanted.extend(sample(&kept, retention.floor_ms).chain([first]));
+        let (mut unread, mut from) = (BTreeSet::new(), 0);
+        for number in kept {
+            if wanted.contains(&number) && !self.read_kept(shard, from, number).await {
+                unread.insert(number);
             }
-            // A kept checkpoint that cannot be read might name any file of its shard.
-            Step::Checkpoints(..) if self.unread > 0 => return,
-            Step::Checkpoints(shard, first) => {
-                self.settled.insert(checkpoint_tag(shard, 0), checkpoint_tag(shard, first));
-                self.queue.push_back((Ask::Later(shard, first + 1), 0));
-                Ask::Checkpoints(shard, first, None)
-            }
-            Step::Files(_) if self.settled.is_empty() => return,
-            Step::Files(after) => Ask::Files(after),
-            Step::Gone(prefix, after) => Ask::Gone(prefix, after),
-            Step::Old(shard, number) => Ask::Old(shard, number),
-            Step::Document(shard, number) => self.removal(Name::Checkpoint(self.incarnation, shard, number)),
-            Step::Life(life, first, after) => Ask::Log(life, first, after),
-        };
-        self.queue.push_back((ask, 0));
-    }
+            from = number + 1;
+        }
+        while self.read_kept(shard, from, from).await {
+            from += 1;
+        }
 
-    fn removal(&self, name: Name) -> Ask {
-        Ask::Delete(self.layout.key(name))
-    }
-
-    fn request(&self, ask: &Ask) -> Request {
-        let get = |shard: ShardId, number: u64| Request::get(self.layout.key(Name::Checkpoint(self.incarnation, shard, number)));
-        match ask {
-            Ask::Kept(shard, number) | Ask::Later(shard, number) | Ask::Old(shard, number) => get(*shard, *number),
-            Ask::Checkpoints(shard, _, after) => {
-                Request::List { prefix: self.layout.checkpoint_prefix(self.incarnation, *shard), after: after.clone() }
+        for ((before, behind), old) in gaps {
+            let unread_before = before.filter(|before| unread.contains(before));
+            let obstacle = if unread.contains(&behind) { Some(behind) } else { self.remove_checkpoints(shard, old, unread_before).await };
+            if let Some(number) = obstacle {
+                let backup = retention.backups.iter().find(|backup| backup.checkpoints.get(&shard) == Some(&number));
+                let wait = "wait until a later checkpoint is older than the retention";
+                let remedy = backup.map_or(wait.to_owned(), |backup| format!("delete the backup {}", backup.name));
+                self.obstacles.note_lost(&self.source.checkpoint_key(shard, number), "the files that it might name stay", &remedy);
             }
-            Ask::Log(life, _, after) => Request::List { prefix: self.layout.log_prefix(self.incarnation, *life), after: after.clone() },
-            Ask::Files(after) => Request::List { prefix: self.layout.file_prefix(self.incarnation), after: after.clone() },
-            Ask::Gone(prefix, after) => Request::List { prefix: prefix.clone(), after: after.clone() },
-            Ask::Delete(key) => Request::Delete { key: key.clone() },
         }
     }
 
-    fn answered(&mut self, ask: &Ask, reads: u32, answered: Answered) -> Result<(), ObjectError> {
-        match (ask, answered) {
-            (Ask::Delete(_), Ok(Response::Done)) => self.objects += 1,
-            // Keys are in the order of numbers: a page that ends before the first that is kept is followed by another one.
-            (Ask::Log(life, first, _), Ok(Response::Page { objects, more })) => {
-                let names = objects.iter().filter_map(|object| self.layout.parse(&object.key).ok());
-                let old = names.filter_map(|name| if let Name::Log(_, _, seq) = name { Some(seq) } else { None });
-                let old: Vec<u64> = old.filter(|seq| seq < first).collect();
-                if more && old.len() == objects.len() {
-                    self.steps.push_front(Step::Life(*life, *first, objects.last().map(|object| object.key.clone())));
+    /// The numbers of a shard's checkpoint documents before `end`.
+    async fn listed_checkpoints(&self, shard: ShardId, end: u64) -> Vec<u64> {
+        let Source { client, at } = &self.source;
+        let (mut pages, mut numbers) = (client.pages(&at.place, at.path.checkpoint_prefix(at.incarnation, shard), None), Vec::new());
+        while let Some(page) = pages.next().await {
+            for object in page {
+                match at.path.parse(&object.key) {
+                    Ok(Name::Checkpoint(_, _, number)) if number >= end => return numbers,
+                    Ok(Name::Checkpoint(_, _, number)) => numbers.push(number),
+                    _ => {}
                 }
-                for seq in old.into_iter().filter(|seq| !self.held_log.contains(*life, *seq)) {
-                    self.queue.push_back((self.removal(Name::Log(self.incarnation, *life, seq)), 0));
-                }
-            }
-            (Ask::Gone(prefix, _), Ok(Response::Page { objects, more })) => {
-                if let Some(last) = objects.last().filter(|_| more) {
-                    self.steps.push_front(Step::Gone(prefix.clone(), Some(last.key.clone())));
-                }
-                self.queue.extend(objects.into_iter().map(|object| (Ask::Delete(object.key), 0)));
-            }
-            (Ask::Files(_), Ok(Response::Page { objects, more })) => self.remove_abandoned(objects, more),
-            (Ask::Checkpoints(shard, first, _), Ok(Response::Page { objects, more })) => {
-                let names = objects.iter().filter_map(|object| self.layout.parse(&object.key).ok());
-                let old = names.filter_map(|name| if let Name::Checkpoint(_, _, number) = name { Some(number) } else { None });
-                let old: Vec<u64> = old.filter(|number| number < first).collect();
-                if more && old.len() == objects.len() {
-                    let after = objects.last().map(|object| object.key.clone());
-                    self.queue.push_back((Ask::Checkpoints(*shard, *first, after), 0));
-                }
-                let unheld = old.into_iter().filter(|number| !self.held_checkpoints.contains(&(*shard, *number)));
-                unheld.rev().for_each(|number| self.steps.push_front(Step::Old(*shard, number)));
-            }
-            (Ask::Kept(shard, number) | Ask::Later(shard, number) | Ask::Old(shard, number), Ok(Response::Bytes { bytes, .. })) => {
-                match CheckpointDocument::decode(&bytes) {
-                    Ok(document) if (document.shard, document.number) != (*shard, *number) => {}
-                    Ok(document) if matches!(ask, Ask::Kept(..)) => {
-                        self.kept.extend(document.files.iter().map(|file| file.object));
-                        self.unread -= 1;
-                    }
-                    Ok(CheckpointDocument { shard, number, files, .. }) if matches!(ask, Ask::Later(..)) => {
-                        self.kept.extend(files.iter().map(|file| file.object));
-                        self.settled.insert(checkpoint_tag(shard, 0), checkpoint_tag(shard, number));
-                        self.queue.push_back((Ask::Later(shard, number + 1), 0));
-                    }
-                    Ok(document) => self.remove_files(&document),
-                    Err(_) if reads % DAMAGED_READS_MAX + 1 < DAMAGED_READS_MAX => self.queue.push_back((ask.clone(), reads + 1)),
-                    // It stays.
-                    Err(_) => {}
-                }
-            }
-            // Another sweep was here, or a list is old.
-            (_, Err(error)) if error.is_not_found() => {}
-            (_, Err(error)) => return Err(error),
-            (_, Ok(other)) => {
-                return Err(ObjectError::new(ErrorClass::Internal, format!("not an answer to what was asked: {} bytes", other.size())));
             }
         }
-        Ok(())
+        numbers
     }
 
-    /// Removes listed files of attempts whose number another checkpoint took.
-    fn remove_abandoned(&mut self, objects: Vec<Listed>, more: bool) {
-        if let Some(last) = objects.last().filter(|_| more) {
-            self.steps.push_front(Step::Files(Some(last.key.clone())));
+    /// Notes the files of a checkpoint, which is the first kept one from `from` on. Returns whether it can be read.
+    async fn read_kept(&mut self, shard: ShardId, from: u64, number: u64) -> bool {
+        let Object::Whole(document) = self.source.checkpoint(shard, number).await else { return false };
+        self.named.extend(document.files.iter().map(|file| file.object));
+        self.settled.insert(checkpoint_tag(shard, from), checkpoint_tag(shard, number));
+        true
+    }
+
+    /// Removes the files that only old checkpoints name, and then the document that names them. `unread` is the kept checkpoint before them, if
+    /// it cannot be read. Returns that one if something stays for its sake.
+    async fn remove_checkpoints(&mut self, shard: ShardId, old: Vec<u64>, unread: Option<u64>) -> Option<u64> {
+        let (mut removed, mut obstacle) = (BTreeSet::new(), None);
+        for number in old {
+            let key = self.source.checkpoint_key(shard, number);
+            let mut files = match self.source.checkpoint(shard, number).await {
+                Object::Whole(document) => document.files,
+                Object::Damaged => {
+                    self.damaged.push(key);
+                    continue;
+                }
+                // Another sweep was here, or the list is old.
+                Object::Absent => continue,
+            };
+            files.retain(|file| !self.named.contains(&file.object));
+            let later_tags = unread.map(|unread| checkpoint_tag(shard, unread + 1)..=checkpoint_tag(shard, number));
+            if later_tags.is_some_and(|later| files.iter().any(|file| !later.contains(&file.object.tag()))) {
+                obstacle = unread;
+                continue;
+            }
+            files.retain(|file| removed.insert(file.object));
+            let keys =
+                Vec::from_iter(files.iter().map(|file| self.source.key(Name::File(self.source.at.incarnation, file.object, file.kind()))));
+            self.remove(&keys).await;
+            self.remove(&[key]).await;
         }
+        obstacle
+    }
+
+    /// Removes the log objects in `start..end` that no backup holds.
+    async fn sweep_log(&self, life: LifeId, start: u64, end: u64, held: &LogRanges) {
+        let Source { client, at } = &self.source;
+        let after = start.checked_sub(1).map(|seq| self.source.log_key(life, seq));
+        let mut pages = client.pages(&at.place, at.path.log_prefix(at.incarnation, life), after);
+        while let Some(page) = pages.next().await {
+            let mut keys: Vec<String> = page.into_iter().map(|object| object.key).collect();
+            // Keys are in the order of numbers.
+            let is_last = keys.last() >= Some(&self.source.log_key(life, end));
+            keys.retain(|key| matches!(at.path.parse(key), Ok(Name::Log(_, _, seq)) if seq < end && !held.contains(life, seq)));
+            self.remove(&keys).await;
+            if is_last {
+                break;
+            }
+        }
+    }
+
+    /// Whether it is a file of an attempt whose number another checkpoint took, or of an old checkpoint whose document is lost.
+    fn is_unnamed_file(&self, name: Name) -> bool {
         let is_settled = |tag: u64| self.settled.range(..=tag).next_back().is_some_and(|(_, last)| tag <= *last);
-        for Listed { key, .. } in objects {
-            if matches!(self.layout.parse(&key), Ok(Name::File(_, object, _)) if is_settled(object.tag()) && !self.kept.contains(&object)) {
-                self.queue.push_back((Ask::Delete(key), 0));
-            }
+        matches!(name, Name::File(_, object, _) if is_settled(object.tag()) && !self.named.contains(&object))
+    }
+
+    async fn remove_listed(&self, prefix: String, is_garbage: impl Fn(Name) -> bool) {
+        let Source { client, at } = &self.source;
+        let mut pages = client.pages(&at.place, prefix, None);
+        while let Some(page) = pages.next().await {
+            let keys: Vec<String> =
+                page.into_iter().map(|object| object.key).filter(|key| at.path.parse(key).is_ok_and(&is_garbage)).collect();
+            self.remove(&keys).await;
         }
     }
 
-    /// Removes the files that only old checkpoints name, and then the one that names them.
-    fn remove_files(&mut self, document: &CheckpointDocument) {
-        for file in document.files.iter().filter(|file| !self.kept.contains(&file.object)) {
-            if self.removed.insert(file.object) {
-                let ask = self.removal(Name::File(self.incarnation, file.object, file.kind()));
-                self.queue.push_back((ask, 0));
-            }
-        }
-        self.steps.push_front(Step::Document(document.shard, document.number));
+    async fn remove(&self, keys: &[String]) {
+        let remove = |key| async move {
+            let done = self.source.client.ask(&self.source.at.place, Request::Delete { key }).await;
+            self.removed.update(|count| *count += u64::from(done.is_some()));
+        };
+        join_all(keys.iter().cloned().map(remove)).await;
     }
+}
+
+/// A few of the kept checkpoints, of which there is at least one.
+fn sample(kept: &[u64], floor_ms: u64) -> impl Iterator<Item = u64> {
+    let Digest([high, low, ..]) = Digest::of(&floor_ms.to_be_bytes());
+    kept.iter().copied().cycle().skip(usize::from(u16::from_be_bytes([high, low])) % kept.len()).take(SAMPLED_MAX)
 }

@@ -175,12 +175,12 @@ fn what_a_backup_needs_stays() {
 
 #[test]
 fn what_cannot_be_read_keeps_what_it_might_name() {
-    let mut world = world(100, &[vec![10, 20, 30], vec![30]]);
+    let mut world = world(100, &[vec![10, 20, 70], vec![30]]);
     let damage = |name| world.bucket.tamper(&layout().key(name), |_| Some("no such thing".into()));
     damage(Name::Checkpoint(INCARNATION, ShardId(1), 1));
     damage(Name::Log(INCARNATION, LifeId(2), 20));
     let kept = review(&world, 50_000, 1);
-    assert_eq!(kept.checkpoints.get(&ShardId(1)), Some(&0), "nobody knows what follows");
+    assert_eq!(kept.checkpoints.get(&ShardId(1)), Some(&0), "no later one is below the floor");
     assert_eq!(kept.log.get(&LifeId(2)), Some(&(20 - ENDS_OBJECTS_READ)));
     // Nor does a later review forget what an earlier one knew.
     trim(&mut world, 50_000, 1);
@@ -260,4 +260,46 @@ fn a_sweep_starts_where_the_last_one_ended_or_a_backup_let_go() {
         assert!(left.eq(held.into_iter().flat_map(|(first, last)| first..=last).chain(first..60)));
         swept = kept;
     }
+}
+
+#[test]
+fn a_review_names_what_it_cannot_pass_yet() {
+    let (checkpoint, log) = (Name::Checkpoint(INCARNATION, ShardId(1), 1), Name::Log(INCARNATION, LifeId(2), 25));
+    for (name, bytes) in [(checkpoint, None), (checkpoint, Some("damaged")), (log, None), (log, Some("damaged"))] {
+        let (world, key) = (world(100, &[vec![10, 20, 70], vec![45]]), layout().key(name));
+        let whole = review(&world, 80_000, 1);
+        world.bucket.tamper(&key, |_| bytes.map(Into::into));
+        for (floor_ms, is_passed) in [(50_000, false), (80_000, true)] {
+            let mut review =
+                Review::new(Subject { place: place(), layout: layout(), document: newest(&world), floor_ms, pinned: BTreeMap::new() });
+            let (kept, _) = run(world.bucket.fork(), 1, &mut review, Review::step, Review::finished);
+            let obstacles = review.obstacles();
+            assert_eq!((kept == whole, obstacles.is_empty()), (is_passed, is_passed), "{key}: {obstacles:?}");
+            assert!(obstacles.iter().all(|sentence| sentence.starts_with(&key)), "{obstacles:?}");
+        }
+    }
+}
+
+#[test]
+fn a_sweep_names_the_backup_whose_checkpoint_it_cannot_read() {
+    let (world, shard) = (world(1, &[(1..=9).collect(), Vec::new()]), ShardId(1));
+    world.put(Name::Checkpoint(INCARNATION, shard, 1), "damaged".into());
+    let backup = |number| Backup { name: format!("at-{number}"), checkpoints: [(shard, number)].into(), ..Backup::default() };
+    let kept = Retention { checkpoints: [(shard, 8)].into(), backups: vec![backup(1), backup(4)], ..Retention::default() };
+    let mut sweep = Sweep::new(place(), layout(), INCARNATION, &kept);
+    let (removed, _) = run(world.bucket.fork(), 1, &mut sweep, Sweep::step, Sweep::finished);
+    assert_eq!(removed, 4, "documents 5 to 7, and file 5");
+    assert!(matches!(&sweep.obstacles()[..], [only] if only.ends_with("delete the backup at-1")), "{:?}", sweep.obstacles());
+}
+
+#[test]
+fn a_lost_log_object_that_is_passed_stays_in_the_backups_that_may_need_it() {
+    let (world, life) = (world(100, &[vec![10, 20, 40, 90], vec![90]]), LifeId(1));
+    world.bucket.tamper(&layout().key(Name::Log(INCARNATION, life, 24)), |_| None);
+    let backup =
+        |(number, time_ms)| Backup { time_ms, recorded_ms: time_ms, checkpoints: [(ShardId(1), number)].into(), ..Backup::default() };
+    let retention = Some(Retention { backups: [(0, 12_000), (1, 25_000), (2, 42_000)].map(backup).into(), ..Retention::default() });
+    world.put(Name::Cluster(INCARNATION, 0), ClusterDocument { retention, ..newest(&world) }.encode());
+    let held: Vec<_> = review(&world, 95_000, 1).backups.iter().map(|backup| backup.log[&life].clone()).collect();
+    assert_eq!(held, [[(10, 11)], [(20, 24)], [(40, 41)]]);
 }

@@ -1,0 +1,31 @@
+//! Sentences that tell a person why the cleanup is held back.
+
+use crate::task::Progress;
+use std::collections::BTreeSet;
+
+/// The maximum number of sentences of one review or sweep. They end up in a status.
+const OBSTACLES_MAX: usize = 4;
+
+/// Clones share the sentences. Which ones are kept does not depend on the order of the store's answers.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Obstacles(Progress<BTreeSet<String>>);
+
+impl Obstacles {
+    pub(super) fn note(&self, sentence: String) {
+        self.0.update(|sentences| {
+            sentences.insert(sentence);
+            if sentences.len() > OBSTACLES_MAX {
+                sentences.pop_last();
+            }
+        });
+    }
+
+    /// Notes an object that cannot be read. `remedy` is for those who have no copy of it.
+    pub(super) fn note_lost(&self, key: &str, effect: &str, remedy: &str) {
+        self.note(format!("{key} is missing or damaged, so {effect}: put it back, or {remedy}"));
+    }
+
+    pub(super) fn sentences(&self) -> Vec<String> {
+        self.0.get().into_iter().collect()
+    }
+}
