@@ -120,9 +120,11 @@ pub const FORMATS: &[Format] = &[
             "storage-node/archive/testdata/format/v1/cluster.json",
             "storage-node/archive/testdata/format/v1/cluster_checked.json",
             "storage-node/archive/testdata/format/v1/cluster_trimmed.json",
+            "storage-node/archive/testdata/format/v1/cluster_backup_line.json",
         ],
         "clusters",
     ),
+    format("records of backups", Bucket, &["storage-node/archive/testdata/format/v1/backup.json"], "backups"),
     format("segment rows of checkpoints", Bucket, &["storage-node/testdata/format/v1/segment_rows.txt"], "segments"),
     format(
         "checkpoint documents",

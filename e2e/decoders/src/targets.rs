@@ -62,6 +62,7 @@ pub static TARGETS: &[Target] = &[
     bucket::BEATS,
     bucket::ATTACHMENTS,
     bucket::CHILDREN,
+    bucket::BACKUPS,
     bucket::CLUSTERS,
     bucket::CHECKPOINTS,
     bucket::OUTLINES,

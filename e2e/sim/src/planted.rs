@@ -193,6 +193,7 @@ impl Planted {
             TrimmedTooFar,
             AbsentRead,
             BackupLogRemoved,
+            Mistake::BackupRecordStale,
             BackupSegmentsRemoved,
             ArchivedAssumed,
             CheckpointIndexLate,

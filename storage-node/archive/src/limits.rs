@@ -134,8 +134,8 @@ pub const ENDS_OBJECTS_READ: u64 = 16;
 /// How many log objects of a life one review passes at most: what it finds is removed before the next one. A busy node writes 90,000 a day.
 pub const REVIEWED_MAX: u64 = 5_000_000;
 
-/// How many checkpoints the backups of a cluster document name together: it is one Raft entry, and these take about 400 KB of it. A backup beyond
-/// that is not recorded, and holds the floor back.
+/// How many checkpoints the backups of a cluster document name together: it is one Raft entry, and these take about 400 KB of it. A backup with an object
+/// of its own counts as about three. One beyond that is not recorded, and holds the floor back.
 pub const BACKUP_CHECKPOINTS_MAX: usize = 10_000;
 
 /// How many needless log objects a backup keeps between two that it needs, so that few ranges name them.

@@ -378,6 +378,7 @@ impl Subject {
         {
             return Err(PlanError::TooEarly { shard: first.shard, earliest_ms: kept.floor_ms, target_ms: *target_ms });
         }
+        let target = &target.completed_by(&survey.incarnations[&parent]);
         let tables = tables::choose(document, target)?;
         let mut shards = splits::choose(document, &tables, target)?;
         shards.retain(|described| options.shards.contains(described.shard));

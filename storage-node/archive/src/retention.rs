@@ -21,6 +21,7 @@
 mod held;
 mod horizon;
 mod obstacles;
+mod records;
 mod review;
 mod sweep;
 
@@ -32,5 +33,7 @@ pub use sweep::Sweep;
 mod age_tests;
 #[cfg(test)]
 mod backup_tests;
+#[cfg(test)]
+mod record_tests;
 #[cfg(test)]
 mod tests;

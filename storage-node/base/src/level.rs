@@ -59,6 +59,8 @@ impl FeatureLevel {
     pub const RECOVERY_IN_SPLITS: FeatureLevel = FeatureLevel(8);
     /// An incarnation may abandon its archive, and begin another one.
     pub const NEW_ARCHIVES: FeatureLevel = FeatureLevel(8);
+    /// The record of a backup has an object of its own, and cluster documents name it in one line.
+    pub const BACKUP_OBJECTS: FeatureLevel = FeatureLevel(8);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

@@ -169,6 +169,8 @@ mistakes! {
     TrimmedTooFar = "trimmed-too-far",
     /// The log between the checkpoints of a backup and its moment is trimmed.
     BackupLogRemoved = "backup-log-removed",
+    /// A review changes the record of a backup, and the next document still names the old object.
+    BackupRecordStale = "backup-record-stale",
     /// Segments are removed by the floor alone, whatever backups need.
     BackupSegmentsRemoved = "backup-segments-removed",
     /// A walk forgets what its earlier turns met, so a segment that keys need counts as garbage.

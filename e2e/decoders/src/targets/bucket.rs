@@ -71,6 +71,18 @@ pub(super) const CHILDREN: Target = Target {
     samples: || vec![("first", ChildDocument { incarnation: IncarnationId(1), number: 0, child: IncarnationId(2) }.encode().to_vec())],
 };
 
+pub(super) const BACKUPS: Target = Target {
+    name: "backups",
+    from: "the bucket",
+    sources: &[
+        "storage-node/archive/src/format/documents.rs",
+        "storage-node/archive/src/format/documents/backup.rs",
+        "storage-node/archive/src/retention/records.rs",
+    ],
+    play: document::<Backup>,
+    samples: || vec![("nightly", include_bytes!("../../../../storage-node/archive/testdata/format/v1/backup.json").to_vec())],
+};
+
 pub(super) const CLUSTERS: Target = Target {
     name: "clusters",
     from: "the bucket, orders, and the log of the first shard",
@@ -320,6 +332,7 @@ fn with_backup() -> ClusterDocument {
         namespace_uid: owner().namespace_uid,
         checkpoints: BTreeMap::from([(ShardId(7), 1)]),
         log: BTreeMap::from([(LifeId(11), vec![(20, 23)])]),
+        object: None,
     });
     document
 }

@@ -174,6 +174,8 @@ impl Step {
             Name::Checkpoint(..) => Step::PutCheckpoint,
             Name::File(..) => Step::PutFile,
             Name::Segment(..) => Step::PutSegment,
+            // It counts only through the cluster document that follows.
+            Name::Backup(..) => return None,
             // Nobody writes these yet.
             Name::Manifest(..) => return None,
         })

@@ -4,6 +4,7 @@
 //! <path>/OWNER
 //! <path>/<incarnation>/BEAT
 //! <path>/<incarnation>/cluster/<n>.json
+//! <path>/<incarnation>/backup/<uuid>.json
 //! <path>/<incarnation>/log/<life>/<seq>
 //! <path>/<incarnation>/ckpt/<shard>/<n>.json
 //! <path>/<incarnation>/file/<hh>/<uuid>.sst|.blob|.meta
@@ -61,6 +62,8 @@ pub enum Name {
     Segment(IncarnationId, ShardId, u64, ObjectId),
     /// A copy of a shard's segment manifest.
     Manifest(IncarnationId, ShardId, u64),
+    /// The record of a backup.
+    Backup(IncarnationId, ObjectId),
 }
 
 /// What kind of tablet file.
@@ -162,6 +165,11 @@ impl Layout {
         format!("{}/{incarnation}/seg/{shard}/", self.path)
     }
 
+    /// What the keys of the records of backups begin with.
+    pub fn backup_prefix(&self, incarnation: IncarnationId) -> String {
+        format!("{}/{incarnation}/backup/", self.path)
+    }
+
     /// What the keys of all tablet files begin with.
     pub fn file_prefix(&self, incarnation: IncarnationId) -> String {
         format!("{}/{incarnation}/file/", self.path)
@@ -188,6 +196,7 @@ impl Layout {
             Name::Checkpoint(incarnation, shard, n) => format!("{path}/{incarnation}/ckpt/{shard}/{}.json", padded(n)),
             Name::File(incarnation, id, kind) => format!("{path}/{incarnation}/file/{}/{id}.{}", id.shelf(), kind.extension()),
             Name::Segment(incarnation, shard, n, id) => format!("{path}/{incarnation}/seg/{shard}/{}-{id}", padded(n)),
+            Name::Backup(incarnation, id) => format!("{path}/{incarnation}/backup/{id}.json"),
             Name::Manifest(incarnation, shard, n) => format!("{path}/{incarnation}/manifest/{shard}/{}", padded(n)),
         }
     }
@@ -223,6 +232,7 @@ fn parse_name(rest: &str) -> Option<Name> {
             let (n, id) = file.split_once('-')?;
             Some(Name::Segment(incarnation, shard.parse().ok()?, number(n)?, id.to_owned().try_into().ok()?))
         }
+        ["backup", file] => Some(Name::Backup(incarnation, file.strip_suffix(".json")?.to_owned().try_into().ok()?)),
         ["manifest", shard, n] => Some(Name::Manifest(incarnation, shard.parse().ok()?, number(n)?)),
         _ => None,
     }

@@ -6,14 +6,15 @@ use super::{
 };
 use crate::{
     format::{
-        documents::{Backup, CheckpointDocument},
-        layout::Name,
+        documents::{Backup, CheckpointDocument, ParentReference},
+        layout::{Name, ObjectId},
     },
     limits::CLOCK_ERROR_MS,
     read::{
         lineage::{self, LineageError, Stretch},
-        survey::{IncarnationSurvey, Lost, Survey},
+        survey::{IncarnationSurvey, Lost, Source, Survey},
     },
+    task::Client,
 };
 use strata_base::Hlc;
 
@@ -24,20 +25,66 @@ impl From<&Backup> for Target {
 }
 
 impl Target {
+    /// Gives the target of a backup that was [unread](Backup::unread) the checkpoints of its record.
+    pub(super) fn completed_by(&self, found: &IncarnationSurvey) -> Target {
+        let is_unread = matches!(self, Target::Backup { checkpoints, .. } if checkpoints.is_empty());
+        self.backup_in(found).filter(|_| is_unread).map_or_else(|| self.clone(), Target::from)
+    }
+
     /// The record of the backup that it means.
     pub(super) fn backup_in<'a>(&self, found: &'a IncarnationSurvey) -> Option<&'a Backup> {
         let Target::Backup { until_ms, .. } = self else { return None };
-        found.backups().iter().find(|backup| backup.time_ms == *until_ms)
+        found.backups().iter().find(|backup| backup.time_ms == *until_ms && backup.unread().is_none())
     }
 }
 
-/// The newest backup of a name below the path, and the options that choose its incarnation.
-pub(super) fn resolve(survey: &Survey, name: &str, options: &Options) -> Result<(Target, Options), PlanError> {
+/// Reads the record that a target means, if it has an object of its own.
+pub(super) async fn read_record(client: &Client, survey: &mut Survey, target: &Target, options: &Options) -> Result<(), PlanError> {
+    let meant = match target {
+        Target::Named(name) => named(survey, name, options).map(|(at, backup)| (at.clone(), backup.time_ms)),
+        Target::Backup { until_ms, .. } => lineage::choose(survey, options.incarnation).ok().map(|at| (at, *until_ms)),
+        _ => None,
+    };
+    let Some((at, time_ms)) = meant else { return Ok(()) };
+    let Some(found) = survey.incarnations.get_mut(&at) else { return Ok(()) };
+    let (source, mut unread) = (Source::new(client, at), None);
+    for backup in found.backups_mut() {
+        if backup.time_ms == time_ms {
+            source.read_record(backup).await;
+            unread = unread.or(backup.unread());
+        }
+    }
+    // Above the floor, a KVBackup says all that its record would.
+    let is_above = found.newest().is_some_and(|newest| newest.floor_ms() <= time_ms);
+    let is_told = is_above && matches!(target, Target::Backup { checkpoints, .. } if !checkpoints.is_empty());
+    let Some(object) = unread.filter(|_| !is_told) else { return Ok(()) };
+    survey.damaged = client.damaged();
+    Err(lost_record(survey, &source.at, object))
+}
+
+fn lost_record(survey: &Survey, at: &ParentReference, object: ObjectId) -> PlanError {
+    let key = at.path.key(Name::Backup(at.incarnation, object));
+    match survey.damaged.get(&(at.place.clone(), key.clone())) {
+        Some(what) => PlanError::Damaged { key, what: what.clone() },
+        None => PlanError::Missing { key },
+    }
+}
+
+/// The newest backup of a name below the path.
+fn named<'a>(survey: &'a Survey, name: &str, options: &Options) -> Option<(&'a ParentReference, &'a Backup)> {
     let is_meant = |at| survey.is_here(at) && options.incarnation.is_none_or(|wanted| wanted == at.incarnation);
     let incarnations = survey.incarnations.iter().filter(|(at, _)| is_meant(at));
-    let backups = incarnations.flat_map(|(at, found)| found.backups().iter().map(|backup| (at.incarnation, backup)));
-    if let Some((incarnation, backup)) = backups.filter(|(_, backup)| backup.name == name).max_by_key(|(_, backup)| backup.time_ms) {
-        return Ok((backup.into(), Options { incarnation: Some(incarnation), ..options.clone() }));
+    let backups = incarnations.flat_map(|(at, found)| found.backups().iter().map(move |backup| (at, backup)));
+    backups.filter(|(_, backup)| backup.name == name).max_by_key(|(_, backup)| backup.time_ms)
+}
+
+/// The target that a name means, and the options that choose its incarnation.
+pub(super) fn resolve(survey: &Survey, name: &str, options: &Options) -> Result<(Target, Options), PlanError> {
+    if let Some((at, backup)) = named(survey, name, options) {
+        return match backup.unread() {
+            Some(object) => Err(lost_record(survey, at, object)),
+            None => Ok((backup.into(), Options { incarnation: Some(at.incarnation), ..options.clone() })),
+        };
     }
     match lineage::choose(survey, options.incarnation) {
         Ok(_) | Err(LineageError::AmbiguousLineage { .. }) => {

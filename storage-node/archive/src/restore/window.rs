@@ -32,6 +32,7 @@ use strata_base::{Hlc, ShardId};
 
 /// Adds to a survey of the lineage what a plan for the target needs.
 pub(super) async fn read_window(client: &Client, survey: &mut Survey, target: &Target, options: &Options) -> Result<(), PlanError> {
+    super::backup::read_record(client, survey, target, options).await?;
     let Subject { parent: root, target, shards, .. } = Subject::of(survey, target, options)?;
     let mut open: Vec<ShardId> = shards.iter().map(|shard| shard.shard).collect();
     let (mut at, mut end_ms, mut visited) = (root.clone(), target.last_ms(), BTreeSet::new());
@@ -91,7 +92,16 @@ async fn read_incarnation<'a>(
     options: &Options,
 ) -> Vec<&'a Part> {
     let backup = target.backup_in(found).cloned();
-    let read = join_all(pasts.iter().map(|past| read_until_base(source, found, past, target, options))).await;
+    let mut read = join_all(pasts.iter().map(|past| read_until_base(source, found, past, target, options))).await;
+    // A cut before the first kept checkpoint was planned from a backup, and nothing tells from which.
+    let is_trimmed =
+        |part: &Part| part.limit.last < u64::MAX && found.newest().is_some_and(|newest| newest.first_checkpoint(part.stretch.shard) > 0);
+    let lacks_base =
+        read.iter().flatten().any(|(part, read)| read.kept.values().all(|kept| Some(kept.at) != read.base) && is_trimmed(part));
+    if lacks_base && backup.is_none() && found.backups().iter().any(|backup| backup.unread().is_some()) {
+        source.read_records(found.backups_mut()).await;
+        read = join_all(pasts.iter().map(|past| read_until_base(source, found, past, target, options))).await;
+    }
     let oldest = read.iter().filter_map(|past| past.last());
     let unfinished = oldest.filter(|(part, read)| read.base.is_none() && part.stretch.origin.is_some()).map(|(part, _)| *part).collect();
     let mut held_log: BTreeSet<(LifeId, u64)> = backup.iter().flat_map(Backup::log_objects).collect();

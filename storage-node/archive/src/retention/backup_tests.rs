@@ -20,7 +20,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, io::Write};
-use strata_base::{ShardId, TableId};
+use strata_base::{FeatureLevel, ShardId, TableId};
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
@@ -50,11 +50,18 @@ struct Cluster {
 
 impl Cluster {
     fn of_days(days: u64) -> Cluster {
+        Cluster::upgraded(days, days / 2)
+    }
+
+    /// Records move to objects of their own from one of the days on.
+    fn upgraded(days: u64, upgrade_day: u64) -> Cluster {
         let world = World::new(&[(1, None)]);
         world.put_cluster(1, None, &[1], &[1, 2, IDLE].map(|shard| (shard, None, Vec::new())));
         let newest = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
         let mut cluster = Cluster { world, newest, logs: BTreeMap::new(), checkpoints: BTreeMap::new(), hour: 0, seq: 0, attempts: 0 };
-        (0..days * 24).for_each(|_| cluster.run_hour());
+        (0..upgrade_day * 24).for_each(|_| cluster.run_hour());
+        cluster.newest.raise_level(FeatureLevel::BACKUP_OBJECTS);
+        (upgrade_day * 24..days * 24).for_each(|_| cluster.run_hour());
         cluster.trim();
         cluster
     }
@@ -159,6 +166,12 @@ impl Cluster {
         kept.backups.retain(|old| old.time_ms + 30 * DAY_MS > backup.time_ms);
         kept.record(&backup).expect("all that it needs is kept");
         self.publish();
+        if self.newest.has_backups_to_move() {
+            let mut review = Review::moving_backups(place(), layout(), &self.newest);
+            let (found, bucket) = run(self.world.bucket.fork(), self.hour, &mut review, Review::step, Review::finished);
+            (self.newest.retention, self.world.bucket) = (Some(found), bucket);
+            self.publish();
+        }
     }
 
     fn publish(&mut self) {
@@ -170,7 +183,8 @@ impl Cluster {
     fn trim(&mut self) {
         let (document, floor_ms) = (self.newest.clone(), (self.hour * HOUR_MS).saturating_sub(7 * DAY_MS));
         let mut review = Review::new(Subject { place: place(), layout: layout(), document, floor_ms, pinned: BTreeMap::new() });
-        let (found, _) = run(self.world.bucket.fork(), self.hour, &mut review, Review::step, Review::finished);
+        let (found, bucket) = run(self.world.bucket.fork(), self.hour, &mut review, Review::step, Review::finished);
+        self.world.bucket = bucket;
         let kept = self.newest.retention.take().unwrap_or_default().after_review(&found).expect("no backup came meanwhile");
         let mut sweep = Sweep::new(place(), layout(), INCARNATION, &kept);
         self.newest.retention = Some(kept);
@@ -270,7 +284,7 @@ fn forty_days_leave_a_week_of_moments_and_a_month_of_backups() {
     assert_eq!((moments, &nights), (505, &(10..40).collect()));
     assert!(matches!(cluster.check(&survey, &Target::Time(moment_of(20)), 0), Err(PlanError::TooEarly { .. })));
     assert!(report.is_sound() && report.backups.len() == 30, "{report:#?}");
-    assert!(cluster.newest.backups().iter().all(|backup| backup.log_objects().count() <= 2), "the idle shard holds no log");
+    assert!(survey.incarnations[&at(1)].backups().iter().all(|backup| backup.log_objects().count() <= 2), "the idle shard holds no log");
     assert_eq!(report.unreferenced, Default::default());
     assert_eq!(cluster.newest.tables.len(), 30, "a replaced table stays for as long as its backup");
     let line = format!(
@@ -336,6 +350,27 @@ fn an_old_backup_outlasts_the_newest_cluster_document() {
     let survey = cluster.survey();
     let refused: Vec<_> = (0..11).filter_map(|night| Some((night, cluster.check_backup(&survey, night).err()?))).collect();
     assert_eq!(refused, []);
+}
+
+#[test]
+fn records_in_the_cluster_document_are_restored_too() {
+    let cluster = Cluster::upgraded(10, 10);
+    assert!(cluster.newest.backups().iter().all(|backup| backup.object.is_none()));
+    cluster.check_backup(&cluster.survey(), 1).expect("it is kept");
+}
+
+#[test]
+fn a_lost_record_is_named_and_keeps_all_that_it_might_name() {
+    let mut cluster = Cluster::of_days(9);
+    let name = Name::Backup(INCARNATION, cluster.newest.backups()[2].object.expect("it has moved"));
+    let whole = cluster.read(&layout().key(name));
+    cluster.replace(name, None);
+    (0..48).for_each(|_| cluster.run_hour());
+    assert_eq!(Vec::from_iter(cluster.verify().missing), [layout().key(name)]);
+    cluster.check_backup(&cluster.survey(), 1).expect("it has its own record");
+    cluster.replace(name, Some(whole));
+    cluster.trim();
+    cluster.check_backup(&cluster.survey(), 2).expect("it was repaired");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Sentences that tell a person why the cleanup is held back.
 
-use crate::task::Progress;
+use crate::{format::documents::Backup, read::survey::Source, task::Progress};
 use std::collections::BTreeSet;
 
 /// The maximum number of sentences of one review or sweep. They end up in a status.
@@ -23,6 +23,17 @@ impl Obstacles {
     /// Notes an object that cannot be read. `remedy` is for those who have no copy of it.
     pub(super) fn note_lost(&self, key: &str, effect: &str, remedy: &str) {
         self.note(format!("{key} is missing or damaged, so {effect}: put it back, or {remedy}"));
+    }
+
+    /// Notes the backups whose records could not be read, and which might need anything. Returns the key of one.
+    pub(super) fn note_unread(&self, source: &Source, backups: &[Backup]) -> Option<String> {
+        let mut last = None;
+        for backup in backups {
+            let Some(key) = backup.unread().map(|object| source.record_key(object)) else { continue };
+            self.note_lost(&key, "no checkpoint and no log is deleted", &format!("delete the backup {}", backup.name));
+            last = Some(key);
+        }
+        last
     }
 
     pub(super) fn sentences(&self) -> Vec<String> {

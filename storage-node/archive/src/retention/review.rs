@@ -59,6 +59,19 @@ impl Review {
         Review { task, obstacles }
     }
 
+    /// Trims nothing, and only moves the whole records of a document to [objects of their own](ClusterDocument::has_backups_to_move). Like that
+    /// of any review, its result may be agreed only while the floor is that of the document.
+    pub fn moving_backups(place: Place, layout: Layout, document: &ClusterDocument) -> Review {
+        let at = ParentReference { place, path: layout, incarnation: document.incarnation };
+        let mut kept = document.retention.clone().unwrap_or_default();
+        let task = Task::new(|client| async move {
+            let whole = kept.backups.iter_mut().filter(|backup| backup.is_movable()).collect();
+            Source::new(&client, at).write_records(whole, kept.floor_ms).await;
+            kept
+        });
+        Review { task, obstacles: Obstacles::default() }
+    }
+
     /// What keeps it from going on, while the store fails.
     pub fn problem(&self) -> Option<&ObjectError> {
         self.task.problem()
@@ -112,7 +125,20 @@ impl Reviewer {
     async fn run(mut self) -> Retention {
         // What cannot be read today stays as it was agreed before.
         let mut kept = Retention { floor_ms: self.subject.floor_ms, ..self.subject.document.retention.clone().unwrap_or_default() };
-        self.trim(&mut kept).await;
+        self.source.read_records(&mut kept.backups).await;
+        let before = kept.backups.clone();
+        if self.obstacles.note_unread(&self.source, &before).is_none() {
+            self.trim(&mut kept).await;
+        }
+        let mut changed = Vec::new();
+        for (backup, before) in kept.backups.iter_mut().zip(before) {
+            match backup.object {
+                Some(object) if *backup == before || planted(Mistake::BackupRecordStale) => *backup = before.moved_to(object),
+                Some(_) => changed.push(backup),
+                None => {}
+            }
+        }
+        self.source.write_records(changed, self.subject.document.floor_ms()).await;
         kept
     }
 

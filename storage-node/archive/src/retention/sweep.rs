@@ -7,7 +7,7 @@ use super::obstacles::Obstacles;
 use crate::{
     Call, Place, TaskEvent,
     format::{
-        documents::{Digest, ParentReference, Retention},
+        documents::{Backup, Digest, ParentReference, Retention},
         layout::{Layout, LifeId, Name, ObjectId, checkpoint_tag},
         log_ranges::LogRanges,
     },
@@ -32,7 +32,7 @@ const SAMPLED_MAX: usize = 8;
 /// Removes what is not kept. A sweep that breaks off is begun anew: what is gone is found no more.
 #[derive(Debug)]
 pub struct Sweep {
-    task: Task<()>,
+    task: Task<Result<(), ObjectError>>,
     /// What the last complete sweep was by.
     swept: Progress<Retention>,
     removed: Progress<u64>,
@@ -67,7 +67,7 @@ impl Sweep {
 
     /// Why it was given up, if it was. What stays is garbage at the next sweep, too.
     pub fn failure(&self) -> Option<&ObjectError> {
-        self.task.failure()
+        self.task.failure().or_else(|| self.task.finished()?.as_ref().err())
     }
 
     /// Why objects stay that are not kept, in a few sentences with cause and remedy. Complete once it has finished.
@@ -99,8 +99,14 @@ struct Sweeper {
 }
 
 impl Sweeper {
-    async fn run(mut self, kept: Retention, swept: Progress<Retention>) {
-        let (ParentReference { path, incarnation, .. }, swept) = (self.source.at.clone(), swept.get());
+    async fn run(mut self, mut kept: Retention, swept: Progress<Retention>) -> Result<(), ObjectError> {
+        let ParentReference { path, incarnation, .. } = self.source.at.clone();
+        if !kept.checkpoints.is_empty() || !kept.log.is_empty() {
+            self.source.read_records(&mut kept.backups).await;
+            if let Some(key) = self.obstacles.note_unread(&self.source, &kept.backups) {
+                return Err(ObjectError::damaged(&key, "the record of a backup cannot be read"));
+            }
+        }
         for (shard, first) in &kept.checkpoints {
             self.sweep_shard(*shard, *first, &kept).await;
         }
@@ -109,6 +115,7 @@ impl Sweeper {
             self.remove_listed(path.checkpoint_prefix(incarnation, *shard), |_| true).await;
             self.remove_listed(path.segment_prefix(incarnation, *shard), |_| true).await;
         }
+        let swept = self.with_released(swept.get(), &kept).await;
         let (held, held_before) = (kept.backup_log(), swept.backup_log());
         for (life, first) in &kept.log {
             let end = swept.log.get(life).copied().unwrap_or(0);
@@ -121,6 +128,19 @@ impl Sweeper {
             self.remove_listed(path.file_prefix(incarnation), |name| self.is_unnamed_file(name)).await;
         }
         self.remove(&self.damaged).await;
+        if kept.floor_ms > swept.floor_ms || !swept.backups.is_empty() {
+            let records: BTreeSet<ObjectId> = kept.backups.iter().filter_map(|backup| backup.object).collect();
+            let is_garbage = |name| matches!(name, Name::Backup(_, object) if object.tag() < kept.floor_ms && !records.contains(&object));
+            self.remove_listed(path.backup_prefix(incarnation), is_garbage).await;
+        }
+        Ok(())
+    }
+
+    /// What the last sweep was by, with the records of the backups that may hold less now. Without one of them, no sweep counts as done.
+    async fn with_released(&self, mut swept: Retention, kept: &Retention) -> Retention {
+        swept.backups.retain(|old| old.object.is_none() || kept.backups.binary_search_by_key(&old.id(), Backup::id).is_err());
+        self.source.read_records(&mut swept.backups).await;
+        if swept.backups.iter().any(|backup| backup.unread().is_some()) { Retention::default() } else { swept }
     }
 
     /// Removes the checkpoints before `first` that no backup holds.
@@ -259,5 +279,5 @@ impl Sweeper {
 /// A few of the kept checkpoints, of which there is at least one.
 fn sample(kept: &[u64], floor_ms: u64) -> impl Iterator<Item = u64> {
     let Digest([high, low, ..]) = Digest::of(&floor_ms.to_be_bytes());
-    kept.iter().copied().cycle().skip(usize::from(u16::from_be_bytes([high, low])) % kept.len()).take(SAMPLED_MAX)
+    kept.iter().copied().cycle().skip((usize::from(high) * 256 + usize::from(low)) % kept.len()).take(SAMPLED_MAX)
 }

@@ -40,7 +40,8 @@ impl Pass {
             findings.named.insert(name);
         }
         if let Some(decoder) = decoder {
-            for (at, found) in &survey.incarnations {
+            for (at, found) in &mut survey.incarnations {
+                Source::new(client, at.clone()).read_records(found.backups_mut()).await;
                 Walk::new(Source::new(client, at.clone()), found, &mut findings, depth, decoder).run().await;
             }
             // The walk may take hours, in which a running cluster trims its archive and restarts nodes.

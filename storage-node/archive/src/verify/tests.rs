@@ -212,6 +212,7 @@ fn a_backup_with_a_gap_in_its_log_is_not_sound() {
         namespace_uid: String::new(),
         checkpoints: [(ShardId(7), 0)].into(),
         log: BTreeMap::new(),
+        object: None,
     };
     let retention = Some(Retention { backups: vec![backup(30_000), backup(48_000)], ..Retention::default() });
     let first = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();

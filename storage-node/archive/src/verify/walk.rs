@@ -82,6 +82,9 @@ impl<'a> Walk<'a> {
         for name in (0..=newest.number).map(|number| Name::Cluster(incarnation, number)).chain([Name::Beat(incarnation)]) {
             self.findings.named.insert(name);
         }
+        for object in newest.backups().iter().filter_map(|backup| backup.object) {
+            self.findings.named.insert(Name::Backup(incarnation, object));
+        }
         for shard in &newest.shards {
             self.walk_checkpoints(shard.shard).await;
         }

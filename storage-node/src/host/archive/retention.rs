@@ -142,6 +142,13 @@ impl Archiver {
         let (place, layout, incarnation) = (self.settings.place.clone(), self.settings.layout.clone(), document.incarnation);
         let floor_ms = document.floor_ms();
         let work = match &document.retention {
+            Some(kept) if document.has_backups_to_move() => {
+                if retaining.next(Some(kept)) != document.retention {
+                    return;
+                }
+                (retaining.found, retaining.reviewed_ms) = (None, floor_ms);
+                Work::Review(Box::new(Review::moving_backups(place, layout, &document)))
+            }
             Some(kept) if retaining.swept.as_ref() != Some(kept) => {
                 let sweep = Sweep::new(place, layout, incarnation, kept);
                 Work::Sweep(Box::new(sweep.after(retaining.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())

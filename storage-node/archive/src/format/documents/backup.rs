@@ -1,13 +1,19 @@
 //! Backups, as cluster documents record them.
+//!
+//! A record is first agreed whole. From [`FeatureLevel::BACKUP_OBJECTS`] on it then moves to `backup/<id>.json`, and cluster documents
+//! keep one line: `<time> <id> <namespace UID> <name>`.
 
-use super::{ClusterDocument, Retention};
+use super::{ClusterDocument, Document, Retention};
 use crate::{
-    format::{layout::LifeId, log_ranges::LogRanges},
+    format::{
+        layout::{LifeId, ObjectId},
+        log_ranges::LogRanges,
+    },
     limits::BACKUP_CHECKPOINTS_MAX,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
-use strata_base::ShardId;
+use std::collections::BTreeMap;
+use strata_base::{FeatureLevel, ShardId};
 
 /// A moment that stays restorable after the floor has passed it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +32,13 @@ pub struct Backup {
     /// The log objects that it needs among those before [`Retention::log`], as ascending ranges `[first, last]`. Reviews add to them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub log: BTreeMap<LifeId, Vec<(u64, u64)>>,
+    /// The object that holds the record, if it has one. Until that [is read](Backup::unread), only name, moment and namespace are known.
+    #[serde(skip)]
+    pub object: Option<ObjectId>,
+}
+
+impl Document for Backup {
+    const FORMAT: &'static str = "strata/backup";
 }
 
 /// Why a backup is not recorded.
@@ -50,9 +63,30 @@ impl Backup {
         self.log.iter().flat_map(|(life, ranges)| ranges.iter().flat_map(|(first, last)| *first..=*last).map(|seq| (*life, seq)))
     }
 
-    /// Its share of [`BACKUP_CHECKPOINTS_MAX`]; the other fields take about as much room as eight checkpoints.
+    /// The object that must be read to know its checkpoints and its log.
+    pub fn unread(&self) -> Option<ObjectId> {
+        self.object.filter(|_| self.checkpoints.is_empty())
+    }
+
+    /// Whether it lies in the cluster document, and a line can stand for it.
+    pub(crate) fn is_movable(&self) -> bool {
+        self.object.is_none() && !self.checkpoints.is_empty() && !self.namespace_uid.contains(' ')
+    }
+
+    /// What a cluster document keeps of a record that lies in this object.
+    pub(crate) fn moved_to(&self, object: ObjectId) -> Backup {
+        Backup {
+            name: self.name.clone(),
+            time_ms: self.time_ms,
+            namespace_uid: self.namespace_uid.clone(),
+            object: Some(object),
+            ..Backup::default()
+        }
+    }
+
+    /// Its share of [`BACKUP_CHECKPOINTS_MAX`]. A checkpoint takes about 40 bytes, and the other fields of a whole record as many as eight.
     fn weight(&self) -> usize {
-        self.checkpoints.len() + 8
+        if self.object.is_some() { (60 + self.namespace_uid.len() + self.name.len()) / 40 } else { self.checkpoints.len() + 8 }
     }
 }
 
@@ -61,7 +95,7 @@ impl Retention {
     pub fn record(&mut self, backup: &Backup) -> Result<(), BackupRefusal> {
         let Err(place) = self.backups.binary_search_by_key(&backup.id(), Backup::id) else { return Ok(()) };
         let is_gone = |(shard, number)| self.gone.contains(shard) || self.checkpoints.get(shard).is_some_and(|first| first > number);
-        if backup.time_ms < self.floor_ms || backup.checkpoints.iter().any(is_gone) {
+        if backup.time_ms < self.floor_ms || backup.unread().is_some() || backup.checkpoints.iter().any(is_gone) {
             return Err(BackupRefusal::Trimmed);
         }
         if self.backups.iter().chain([backup]).map(Backup::weight).sum::<usize>() > BACKUP_CHECKPOINTS_MAX {
@@ -75,17 +109,12 @@ impl Retention {
     /// if the review passed one that it did not know.
     pub fn after_review(&self, found: &Retention) -> Option<Retention> {
         let mut next = self.clone().and(found);
-        let is_ours = |reviewed: &&Backup| self.backups.iter().any(|backup| backup.id() == reviewed.id());
+        let is_ours = |reviewed: &&Backup| self.backups.binary_search_by_key(&reviewed.id(), Backup::id).is_ok();
         next.backups = found.backups.iter().filter(is_ours).cloned().collect();
         self.backups.iter().all(|backup| next.record(backup).is_ok()).then_some(next)
     }
 
-    /// The checkpoints of all backups.
-    pub fn backup_checkpoints(&self) -> BTreeSet<(ShardId, u64)> {
-        self.backups.iter().flat_map(|backup| &backup.checkpoints).map(|(shard, number)| (*shard, *number)).collect()
-    }
-
-    /// The log objects that only backups keep.
+    /// The log objects that only backups keep, by the records that were read.
     pub(crate) fn backup_log(&self) -> LogRanges {
         let mut all = LogRanges::default();
         for (life, ranges) in self.backups.iter().flat_map(|backup| &backup.log) {
@@ -96,8 +125,71 @@ impl Retention {
 }
 
 impl ClusterDocument {
+    /// Whether it holds records that belong in objects of their own.
+    pub fn has_backups_to_move(&self) -> bool {
+        self.feature_level() >= FeatureLevel::BACKUP_OBJECTS && self.backups().iter().any(Backup::is_movable)
+    }
+
     /// The backups of its incarnation, oldest first.
     pub fn backups(&self) -> &[Backup] {
         self.retention.as_ref().map_or(&[], |kept| &kept.backups)
+    }
+}
+
+/// The encoding of [`Retention::backups`]: whole records and lines.
+pub(super) mod entries {
+    use super::Backup;
+    use serde::{
+        Deserialize, Deserializer, Serializer,
+        de::{Error, MapAccess, Visitor, value::MapAccessDeserializer},
+        ser::SerializeSeq,
+    };
+    use std::fmt;
+
+    pub(crate) fn serialize<S: Serializer>(backups: &[Backup], serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(Some(backups.len()))?;
+        for backup in backups {
+            match backup.object {
+                Some(object) => list.serialize_element(&format!("{} {object} {} {}", backup.time_ms, backup.namespace_uid, backup.name))?,
+                None => list.serialize_element(backup)?,
+            }
+        }
+        list.end()
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Backup>, D::Error> {
+        Ok(Vec::<Entry>::deserialize(deserializer)?.into_iter().map(|entry| entry.0).collect())
+    }
+
+    struct Entry(Backup);
+
+    impl<'de> Deserialize<'de> for Entry {
+        fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Entry, D::Error> {
+            deserializer.deserialize_any(EntryVisitor).map(Entry)
+        }
+    }
+
+    struct EntryVisitor;
+
+    impl<'de> Visitor<'de> for EntryVisitor {
+        type Value = Backup;
+
+        fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+            out.write_str("a backup")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Backup, A::Error> {
+            Backup::deserialize(MapAccessDeserializer::new(map))
+        }
+
+        fn visit_str<E: Error>(self, line: &str) -> Result<Backup, E> {
+            parse(line).ok_or_else(|| E::custom("expected the time, object, namespace and name of a backup"))
+        }
+    }
+
+    fn parse(line: &str) -> Option<Backup> {
+        let mut words = line.splitn(4, ' ').map(str::to_owned);
+        let (time_ms, object) = (words.next()?.parse().ok()?, Some(words.next()?.try_into().ok()?));
+        Some(Backup { time_ms, object, namespace_uid: words.next()?, name: words.next()?, ..Backup::default() })
     }
 }

@@ -51,7 +51,7 @@ pub struct Retention {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_document: Option<u64>,
     /// What these need is kept, too. In the order of [`Backup::id`].
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", with = "super::backup::entries")]
     pub backups: Vec<Backup>,
     /// Shards of which nothing is kept: their tables ended before the floor, and are in no backup. They are listed until a sweep has removed them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]

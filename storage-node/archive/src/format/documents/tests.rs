@@ -99,8 +99,15 @@ fn fixtures_of_version_1_open() {
 fn the_fixture_of_a_trimmed_archive_with_a_backup_opens() {
     let (shard, life) = (ShardId(7), LifeId(11));
     let (checkpoints, log) = ([(shard, 1)].into(), [(life, vec![(20, 23)])].into());
-    let backups =
-        vec![Backup { name: "nightly".into(), time_ms: 5_000, recorded_ms: 6_000, namespace_uid: "uid".into(), checkpoints, log }];
+    let backups = vec![Backup {
+        name: "nightly".into(),
+        time_ms: 5_000,
+        recorded_ms: 6_000,
+        namespace_uid: "uid".into(),
+        checkpoints,
+        log,
+        object: None,
+    }];
     let kept = Retention {
         floor_ms: 9_000,
         checkpoints: [(shard, 3)].into(),

@@ -63,6 +63,7 @@ async fn read_all(client: Client, place: Place, layout: Layout) -> Survey {
 }
 
 async fn read_incarnation(source: &Source, found: &mut IncarnationSurvey) {
+    source.read_records(found.backups_mut()).await;
     let Some(newest) = found.newest() else { return };
     let (shards, oldest): (Vec<ShardId>, u64) = (newest.shards.iter().map(|shard| shard.shard).collect(), newest.first_document());
     for shard in shards {

@@ -82,7 +82,7 @@ impl Archiver {
         checkpoints: BTreeMap<ShardId, u64>,
     ) -> Answer {
         let RecordedBackup { name, time_millis: time_ms, namespace_uid } = backup;
-        let backup = Backup { name, time_ms, recorded_ms: cx.env.now_ms.max(time_ms), namespace_uid, checkpoints, log: BTreeMap::new() };
+        let backup = Backup { name, time_ms, recorded_ms: cx.env.now_ms.max(time_ms), namespace_uid, checkpoints, ..Backup::default() };
         self.with_backups(cx, |orders, document| {
             if is_recorded(document, backup.id()) {
                 return Answer::Done;

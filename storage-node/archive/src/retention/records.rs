@@ -1,0 +1,79 @@
+//! Reads and writes the records of backups that have objects of their own.
+//!
+//! The id of such an object is a hash of its bytes, and as its tag the floor under which it was written. A document adopts it only while that
+//! floor holds. So once a later floor is agreed without it, no document will name it, and a late DELETE does no harm.
+
+use crate::{
+    format::{
+        documents::{Backup, Digest, Document},
+        layout::{Name, ObjectId},
+    },
+    limits::SURVEY_CALLS_MAX,
+    read::survey::{IncarnationSurvey, Source},
+    store::{Request, Response},
+};
+use futures_util::future::join_all;
+
+/// The pause before a record that did not read back is written again, in milliseconds.
+const REWRITE_MS: u64 = 1_000;
+
+fn id_of(bytes: &[u8], floor_ms: u64) -> ObjectId {
+    let hash = u64::from_be_bytes(*Digest::of(bytes).0.first_chunk().expect("a digest has 32 bytes"));
+    ObjectId((u128::from(hash) << 64) | u128::from(floor_ms))
+}
+
+impl Source {
+    pub(crate) fn record_key(&self, object: ObjectId) -> String {
+        self.key(Name::Backup(self.at.incarnation, object))
+    }
+
+    async fn record(&self, object: ObjectId) -> Option<Backup> {
+        let decode = move |response: Response| {
+            let bytes = response.into_bytes();
+            let record = Backup::decode(&bytes).map_err(|error| error.to_string())?;
+            if id_of(&bytes, object.tag()) == object { Ok(record) } else { Err("it is the document of another name".to_owned()) }
+        };
+        self.client.read(&self.at.place, Request::get(self.record_key(object)), decode).await.whole()
+    }
+
+    /// Completes the backups that are [unread](Backup::unread). Those whose objects are missing or damaged stay so.
+    pub(crate) async fn read_records(&self, backups: &mut [Backup]) {
+        join_all(backups.iter_mut().map(|backup| self.read_record(backup))).await;
+    }
+
+    pub(crate) async fn read_record(&self, backup: &mut Backup) {
+        let Some(object) = backup.unread() else { return };
+        if let Some(mut record) = self.record(object).await {
+            // A survey may know of later objects that the backup holds.
+            std::mem::take(&mut backup.log).into_iter().for_each(|(life, ranges)| record.log.entry(life).or_default().extend(ranges));
+            *backup = Backup { object: Some(object), ..record };
+        }
+    }
+
+    /// Writes records under the floor that is agreed, reads them back, and leaves their lines.
+    pub(super) async fn write_records(&self, mut backups: Vec<&mut Backup>, floor_ms: u64) {
+        for batch in backups.chunks_mut(SURVEY_CALLS_MAX) {
+            join_all(batch.iter_mut().map(|backup| self.write_record(backup, floor_ms))).await;
+        }
+    }
+
+    async fn write_record(&self, backup: &mut Backup, floor_ms: u64) {
+        let bytes = backup.encode();
+        let object = id_of(&bytes, floor_ms);
+        loop {
+            self.client.ask(&self.at.place, Request::put(self.record_key(object), bytes.clone())).await;
+            if self.record(object).await.is_some() {
+                break;
+            }
+            self.client.sleep_until(self.client.now_ms() + REWRITE_MS).await;
+        }
+        *backup = backup.moved_to(object);
+    }
+}
+
+impl IncarnationSurvey {
+    /// Its backups, for [`Source::read_records`].
+    pub(crate) fn backups_mut(&mut self) -> &mut [Backup] {
+        self.clusters.values_mut().next_back().and_then(|newest| newest.retention.as_mut()).map_or(&mut [], |kept| &mut kept.backups)
+    }
+}
