@@ -97,7 +97,7 @@ pub enum ErrorClass {
     /// A node or the operator is too old for the data, the archive or the spec, or `spec.featureLevel` cannot be reached. Use a newer version, or correct the field.
     WrongVersion,
     /// The Kubernetes API server rejected an object of the cluster, or a change of one; the message quotes its error. Correct the field,
-    /// the quota or the policy that the error names.
+    /// the quota or the policy that the error names. On a KVBackup: the archive records no more backups.
     ObjectRejected,
     /// An object that is not the cluster's has a name that the cluster needs. Delete that object, or use another name for the KVCluster.
     NameConflict,

@@ -157,20 +157,24 @@ pub fn moment(fact: &RestoreFact) -> Result<(Moment, Option<IncarnationId>), Tro
 fn of_backup(backup: &KVBackup) -> Result<(Moment, Option<IncarnationId>), Trouble> {
     let status = backup.status.clone().unwrap_or_default();
     let incarnation = status.incarnation.as_ref().and_then(|text| text.parse().ok());
-    let (Some(_), Some((until_millis, checkpoints))) = (incarnation, backup_contents(&status)) else {
+    let (JobPhase::Complete, Some(_), Some((until_millis, checkpoints))) = (status.phase, incarnation, backup_contents(&status)) else {
         let message = format!("the KVBackup {} is {:?}: only a Complete one can be restored", backup.name_any(), status.phase);
         return Err((ErrorClass::ReferenceMissing, message));
     };
     Ok((Moment::Backup { checkpoints, until_millis }, incarnation))
 }
 
-/// The moment of a complete backup, in milliseconds since the Unix epoch, and the checkpoint of each shard.
-pub(crate) fn backup_contents(status: &KVBackupStatus) -> Option<(u64, BTreeMap<ShardId, u64>)> {
-    let time = status.time.as_ref().filter(|_| status.phase == JobPhase::Complete)?;
+/// The moment of a backup whose data is in the bucket, in milliseconds since the Unix epoch. It may still await its record.
+pub(crate) fn backup_moment(status: &KVBackupStatus) -> Option<u64> {
+    let time = status.time.as_ref().filter(|_| status.phase != JobPhase::Failed)?;
     // Kubernetes stores whole seconds, and a checkpoint may hold a write of later in that second.
-    let moment = status.checkpoints.iter().map(|kept| kept.last_write_millis).fold(time.0.as_millisecond(), i64::max);
+    u64::try_from(status.checkpoints.iter().map(|kept| kept.last_write_millis).fold(time.0.as_millisecond(), i64::max)).ok()
+}
+
+/// The [moment](backup_moment) of a backup, and the checkpoint of each shard.
+pub(crate) fn backup_contents(status: &KVBackupStatus) -> Option<(u64, BTreeMap<ShardId, u64>)> {
     let checkpoints = status.checkpoints.iter().map(|kept| Some((kept.shard.parse().ok()?, u64::try_from(kept.number).ok()?)));
-    Some((u64::try_from(moment).ok()?, checkpoints.collect::<Option<_>>()?))
+    Some((backup_moment(status)?, checkpoints.collect::<Option<_>>()?))
 }
 
 /// The next question to ask, for a cluster that has not begun; none when the answers suffice or are waited for.

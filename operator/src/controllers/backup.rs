@@ -1,12 +1,12 @@
 //! KVBackup: a checkpoint of every shard that holds all writes from before the backup began, and the log up to the last of them.
 //!
 //! ```text
-//! started ─► each leader is ordered a checkpoint, until one covers the start ─► the bucket has the log up to the last of them ─► Complete
+//! started ─► each leader is ordered a checkpoint, until one covers the start ─► the bucket has the log up to the last of them ─► recorded ─► Complete
 //! ```
 //!
 //! - Which checkpoints belong to it is written down as they come, and stays: later ones replace them only after a gap in the log.
-//! - What holds it up is said with its class, and passes: nothing but another life of the cluster makes it fail.
-//! - Once complete, it is ordered to be recorded in the bucket. Passes over the cluster repeat that order until it is (`decide/retention.rs`).
+//! - What holds it up is said with its class, and passes: it fails only if the cluster is restored, or its archive is trimmed past it.
+//! - Once it has `status.time`, nothing of it changes, and its record is ordered until a node reports it. Passes over the cluster do so, too.
 
 use crate::{
     act,
@@ -25,13 +25,15 @@ use crate::{
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
-use strata_archive::format::documents::{ClusterDocument, Document};
+use strata_archive::format::documents::{BackupRefusal, ClusterDocument, Document};
 use strata_base::{Epoch, ShardId};
 use strata_crds::{BackupCheckpoint, ErrorClass, JobPhase, KVBackup, KVBackupStatus, time_of_millis};
 use strata_node_api::{ObjectProblem, Order, OrderKind, ShardReport, ShardRole};
 
 /// While one is under way.
 const SOON: Duration = Duration::from_secs(2);
+
+const RECORDING: &str = "waiting until the bucket records the backup";
 
 /// One pass over one KVBackup.
 pub async fn reconcile(object: Arc<KVBackup>, context: Arc<Context>) -> Result<Action, Error> {
@@ -52,7 +54,10 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
     for act in &decision.orders {
         if let (Some(seen), Act::Order { pod, order, reason }) = (&seen, act) {
             let given = act::give(seen, pod, order, reason).await;
-            given.unwrap_or_else(|error| tracing::warn!(%error, reason, "order failed"));
+            if let Err(error) = given {
+                tracing::warn!(%error, reason, "order failed");
+                decision.status = refused(Timestamp::now(), &backup, &error.to_string()).unwrap_or(decision.status);
+            }
         }
     }
     act::replace_status(context, &backup, &KVBackup { status: Some(decision.status), ..backup.clone() }).await?;
@@ -68,7 +73,7 @@ async fn look(context: &Context, reader: Reader<'_>, backup: &KVBackup) -> Resul
 /// What to order, and what to say.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Decision {
-    /// Checkpoints to make, or the record of the complete backup.
+    /// Checkpoints to make, or the record of the backup.
     pub orders: Vec<Act>,
     /// How far it is.
     pub status: KVBackupStatus,
@@ -87,19 +92,33 @@ enum Held {
 /// What to do about a backup. `seen` is its cluster.
 pub fn decide(now: Timestamp, backup: &KVBackup, seen: Option<&Observation>) -> Decision {
     let mut status = backup.status.clone().unwrap_or_default();
-    status.observed_generation = backup.metadata.generation.unwrap_or_default();
     let mut orders = Vec::new();
     let held = match seen {
         None => Err(Held::Waits(
             ErrorClass::ReferenceMissing,
             format!("the KVCluster {} does not exist: create it, or delete this backup", backup.spec.cluster_ref.name),
         )),
-        Some(seen) => go_on(now, seen, &mut status, &mut orders),
+        Some(seen) => go_on(now, seen, &backup.name_any(), &mut status, &mut orders),
     };
+    Decision { orders, status: conclude(now, backup, status, held) }
+}
+
+/// The status after an order has failed with this message, if the archive does not take the record. Nodes tell the reason only in words.
+pub fn refused(now: Timestamp, backup: &KVBackup, message: &str) -> Option<KVBackupStatus> {
+    let refusal = [BackupRefusal::Trimmed, BackupRefusal::Full].into_iter().find(|refusal| message.contains(&refusal.to_string()))?;
+    let held = match refusal {
+        BackupRefusal::Trimmed => Held::Fails(ErrorClass::TargetTooEarly, refusal.to_string()),
+        BackupRefusal::Full => Held::Waits(ErrorClass::ObjectRejected, format!("{refusal}, or raise the feature level if it is below 8")),
+    };
+    Some(conclude(now, backup, backup.status.clone()?, Err(held)))
+}
+
+/// Sets phase, problem and conditions.
+fn conclude(now: Timestamp, backup: &KVBackup, mut status: KVBackupStatus, held: Result<u64, Held>) -> KVBackupStatus {
+    status.observed_generation = backup.metadata.generation.unwrap_or_default();
     let old = backup.status.clone().unwrap_or_default();
     let (phase, reason, message) = match held {
         Ok(moment) => {
-            status.time = Some(time_of_millis(moment));
             status.ended_at = Some(Time(now));
             (JobPhase::Complete, "Complete".to_owned(), format!("contains every write before {}", time_of_millis(moment).0))
         }
@@ -118,16 +137,15 @@ pub fn decide(now: Timestamp, backup: &KVBackup, seen: Option<&Observation>) -> 
         status.problem = None;
     }
     status.phase = phase;
-    orders.extend(seen.and_then(|seen| record_backup(seen, backup.name_any(), &status)));
     let change = Change { now, generation: backup.metadata.generation, reason, message };
     status.conditions = [("Complete", JobPhase::Complete), ("Failed", JobPhase::Failed)]
         .map(|(kind, wanted)| status::condition(&old.conditions, &change, kind, phase == wanted))
         .into();
-    Decision { orders, status }
+    status
 }
 
 /// The moment that is kept, once everything is there.
-fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders: &mut Vec<Act>) -> Result<u64, Held> {
+fn go_on(now: Timestamp, seen: &Observation, name: &str, status: &mut KVBackupStatus, orders: &mut Vec<Act>) -> Result<u64, Held> {
     let Some(archive) = &seen.cluster.spec.archive else {
         let message = "the cluster has no spec.archive, which a backup needs: add it, and create another KVBackup";
         return Err(Held::Fails(ErrorClass::ReferenceMissing, message.to_owned()));
@@ -141,8 +159,8 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
     let (Some(state), Some(document)) = (state, document) else {
         return Err(Held::Works("the cluster has not started".to_owned()));
     };
-    let is_clone = document.parent.as_ref().is_some_and(|parent| parent.path.path() != origin::path(&seen.cluster));
-    if let Some(dependency) = of_cluster.depends_on_source.as_ref().filter(|_| is_clone) {
+    let life = Life { cluster: document.cluster.clone(), incarnation: document.incarnation };
+    if let Some(dependency) = of_cluster.depends_on_source.as_ref().filter(|_| may_need_another_path(seen, &life, &document)) {
         // The source would not keep what this backup needs of it.
         return Err(Held::Works(format!("waiting until the cluster is independent of its source: {}", dependency.reason)));
     }
@@ -157,6 +175,13 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
         return Err(Held::Fails(ErrorClass::NothingToRestore, message.to_owned()));
     }
     status.incarnation = Some(incarnation);
+    if let Some(moment) = origin::backup_moment(status) {
+        if is_recorded(seen, &life, name, moment) {
+            return Ok(moment);
+        }
+        orders.extend(record_backup(seen, name.to_owned(), status));
+        return Err(uploading(seen, &life, RECORDING));
+    }
     status.object_store = Some(archive.object_store_ref.name.clone());
     status.path = Some(origin::path(&seen.cluster));
     let Some(started) = status.started_at.clone() else {
@@ -165,8 +190,6 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
         return Err(Held::Works("started".to_owned()));
     };
     let started = u64::try_from(started.0.as_millisecond()).unwrap_or_default();
-    let life = Life { cluster: document.cluster.clone(), incarnation: document.incarnation };
-    let epoch = Epoch(state.epoch);
     if !life::ours(seen, &life).flat_map(|(_, report)| &report.shards).any(|held| held.role == ShardRole::Leader && tables::is_first(held))
     {
         // Others may not have heard of the newest table.
@@ -178,7 +201,7 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
     let shards = Vec::from_iter(tables::serving_shards(seen, &document));
     // A table that was replaced meanwhile is backed up as its successor.
     status.checkpoints.retain(|kept| shards.iter().any(|shard| shard.to_string() == kept.shard));
-    let trouble = checkpoints(seen, &life, epoch, &shards, started, status, orders);
+    let trouble = checkpoints(seen, &life, Epoch(state.epoch), &shards, started, status, orders);
     let count = status.checkpoints.len();
     status.shards = Some(format!("{count}/{}", shards.len()));
     status.bytes_total = status.checkpoints.iter().map(|kept| kept.bytes).sum();
@@ -189,10 +212,34 @@ fn go_on(now: Timestamp, seen: &Observation, status: &mut KVBackupStatus, orders
     let moment = started.max(u64::try_from(last_write).unwrap_or_default());
     let latest = of_cluster.recovery.and_then(|recovery| recovery.latest);
     if latest.is_some_and(|latest| latest.0 >= time_of_millis(moment).0) {
-        return Ok(moment);
+        // The moment is persisted before its record is ordered.
+        status.time = Some(time_of_millis(moment));
+        return Err(Held::Works(RECORDING.to_owned()));
     }
-    let failing = life::ours(seen, &life).find_map(|(_, report)| report.archive.as_ref()?.problem.clone());
-    Err(failing.map_or_else(|| Held::Works("the log up to the last checkpoint is being uploaded".to_owned()), waits))
+    Err(uploading(seen, &life, "the log up to the last checkpoint is being uploaded"))
+}
+
+/// Whether a cluster that still depends on its source may need an ancestor below another path. The document names only the parent, which
+/// may itself be a clone: the leader of each shard knows whether it has inherited anything from there.
+fn may_need_another_path(seen: &Observation, life: &Life, document: &ClusterDocument) -> bool {
+    let is_independent = |shard: ShardId| {
+        let mut replicas = life::ours(seen, life).flat_map(|(_, report)| &report.shards);
+        replicas.any(|held| held.shard == shard && held.role == ShardRole::Leader && held.needs_source.is_none())
+    };
+    let shards = Vec::from_iter(tables::serving_shards(seen, document));
+    document.parent.as_ref().is_some_and(|parent| parent.path.path() != origin::path(&seen.cluster))
+        || !shards.into_iter().all(is_independent)
+}
+
+fn is_recorded(seen: &Observation, life: &Life, name: &str, moment: u64) -> bool {
+    let mut records = life::ours(seen, life).filter_map(|(_, report)| report.archive.as_ref()).flat_map(|archive| &archive.backups);
+    records.any(|record| record.time_millis == moment && record.name == name)
+}
+
+/// What is under way, or why the bucket does not take it.
+fn uploading(seen: &Observation, life: &Life, what: &str) -> Held {
+    let failing = life::ours(seen, life).find_map(|(_, report)| report.archive.as_ref()?.problem.clone());
+    failing.map_or_else(|| Held::Works(what.to_owned()), waits)
 }
 
 fn waits(problem: ObjectProblem) -> Held {

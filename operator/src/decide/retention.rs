@@ -46,7 +46,7 @@ fn path_holder<'a>(seen: &'a Observation, life: &'a Life) -> Option<(&'a String,
     })
 }
 
-/// The order to record a backup of the cluster's present life, if it is complete.
+/// The order to record a backup of the cluster's present life, once its data is in the bucket.
 pub(crate) fn record_backup(seen: &Observation, name: String, status: &KVBackupStatus) -> Option<Act> {
     let (time_millis, checkpoints) = origin::backup_contents(status)?;
     let state = seen.state()?;
@@ -58,7 +58,7 @@ pub(crate) fn record_backup(seen: &Observation, name: String, status: &KVBackupS
 }
 
 fn is_record_of(record: &RecordedBackup, backup: &KVBackup) -> bool {
-    let moment = || backup.status.as_ref().and_then(origin::backup_contents).map(|(moment, _)| moment);
+    let moment = || backup.status.as_ref().and_then(origin::backup_moment);
     backup.metadata.name.as_ref() == Some(&record.name) && moment() == Some(record.time_millis)
 }
 

@@ -3,7 +3,10 @@
 use crate::{bucket::put_cluster, decide::seen_after};
 use k8s_openapi::jiff::Timestamp;
 use std::sync::Arc;
-use strata_archive::store::{self, MemoryObjects, ObjectError};
+use strata_archive::{
+    format::documents::BackupRefusal,
+    store::{self, MemoryObjects, ObjectError},
+};
 use strata_base::{Hlc, ShardId};
 use strata_crds::{
     BackupCheckpoint, ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVObjectStore, KVRestore, KVRestoreStatus, Period, RecoveryStatus,
@@ -132,7 +135,7 @@ fn checkpointed(seen: &mut Observation, number: u64, covers_millis: u64) {
 }
 
 #[test]
-fn a_backup_begins_before_it_orders_and_is_complete_when_the_log_reaches_its_last_checkpoint() {
+fn a_backup_begins_before_it_orders_and_is_complete_when_the_bucket_records_it() {
     let mut seen = serving();
     let begun = backup::decide(at(5_000), &backup_of(None), Some(&seen));
     assert_eq!((begun.orders.len(), begun.status.started_at.clone()), (0, Some(time_of_millis(5_000))));
@@ -151,7 +154,16 @@ fn a_backup_begins_before_it_orders_and_is_complete_when_the_log_reaches_its_las
     checkpointed(&mut seen, 9, 9_000);
     let status = seen.cluster.status.as_mut().expect("the cluster has a status");
     status.recovery = Some(RecoveryStatus { latest: Some(time_of_millis(7_000)), ..RecoveryStatus::default() });
-    let done = backup::decide(at(9_000), &backup_of(Some(waits)), Some(&seen)).status;
+    let fixed = backup_of(Some(backup::decide(at(9_000), &backup_of(Some(waits)), Some(&seen)).status));
+    seen.reports.values_mut().filter_map(|report| report.archive.as_mut()).for_each(|archive| archive.claim = ClaimState::Taken);
+    let recording = backup::decide(at(9_000), &fixed, Some(&seen));
+    assert_eq!((recording.status.phase, recording.orders.len()), (JobPhase::Running, 1));
+    let messages = [BackupRefusal::Full.to_string(), BackupRefusal::Trimmed.to_string(), "timed out".to_owned()];
+    let phases = messages.map(|message| backup::refused(at(9_000), &fixed, &message).map(|status| status.phase));
+    assert_eq!(phases, [Some(JobPhase::Waiting), Some(JobPhase::Failed), None]);
+    let record = RecordedBackup { name: "nightly".to_owned(), time_millis: 7_000, namespace_uid: String::new() };
+    seen.reports.values_mut().filter_map(|report| report.archive.as_mut()).for_each(|archive| archive.backups.push(record.clone()));
+    let done = backup::decide(at(9_000), &fixed, Some(&seen)).status;
     assert_eq!((done.phase, done.time), (JobPhase::Complete, Some(time_of_millis(7_000))));
     assert!(done.checkpoints.iter().all(|kept| kept.number == 4), "later checkpoints do not replace those of the backup");
 }
@@ -185,6 +197,18 @@ fn a_backup_of_a_clone_waits_for_its_independence() {
     for depends in [true, false] {
         seen.cluster.status.get_or_insert_default().depends_on_source = depends.then(|| yaml("{absentBytes: 0, deferredBytes: 4}"));
         assert_eq!(backup::decide(at(5_000), &backup_of(None), Some(&seen)).status.started_at.is_none(), depends);
+    }
+}
+
+#[test]
+fn a_backup_waits_for_the_cold_values_of_an_ancestor_that_the_document_does_not_name() {
+    let mut seen = serving();
+    seen.cluster.status.get_or_insert_default().depends_on_source = Some(yaml("{absentBytes: 0, deferredBytes: 0}"));
+    for needs in [true, false] {
+        for held in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
+            held.needs_source = needs.then_some(strata_node_api::SourceNeed::ColdValues);
+        }
+        assert_eq!(backup::decide(at(5_000), &backup_of(None), Some(&seen)).status.started_at.is_none(), needs);
     }
 }
 
