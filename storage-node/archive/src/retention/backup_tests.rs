@@ -193,6 +193,15 @@ impl Cluster {
         self.world.bucket = run(self.world.bucket.fork(), self.hour, &mut sweep, Sweep::step, Sweep::finished).1;
     }
 
+    /// A list that lags leaves garbage to the next sweep. The lists of this one do not lag.
+    fn sweep_again(&self) {
+        let mut sweep = Sweep::new(place(), layout(), INCARNATION, self.newest.retention.as_ref().expect("it was trimmed"));
+        let mut calls = sweep.step(0, TaskEvent::Tick);
+        while let Some(Call { id, request, .. }) = calls.pop() {
+            calls.extend(sweep.step(0, TaskEvent::Answered { id, answered: self.world.bucket.answer(0, request).result }));
+        }
+    }
+
     fn survey(&self) -> Survey {
         self.world.survey(PerMille::default(), 0)
     }
@@ -277,6 +286,7 @@ fn moment_of(night: u64) -> u64 {
 #[test]
 fn forty_days_leave_a_week_of_moments_and_a_month_of_backups() {
     let mut cluster = Cluster::of_days(40);
+    cluster.sweep_again();
     let (survey, report) = (cluster.survey(), cluster.verify());
     let window = (33 * DAY_MS..=40 * DAY_MS).step_by(HOUR_MS as usize / 3);
     let moments = window.filter(|moment| cluster.check(&survey, &Target::Time(*moment), *moment).is_ok()).count();
@@ -300,6 +310,7 @@ fn forty_days_leave_a_week_of_moments_and_a_month_of_backups() {
     cluster.upload(2, false);
     let under_way = cluster.verify().unreferenced;
     cluster.trim();
+    cluster.sweep_again();
     assert!(!under_way.is_empty() && cluster.verify().unreferenced == under_way, "an attempt may yet be agreed on");
 }
 
@@ -420,6 +431,7 @@ fn the_files_of_lost_checkpoint_documents_are_freed() {
             cluster.replace(Name::Checkpoint(INCARNATION, ShardId(1), *number), bytes.map(Into::into));
         }
         (0..8 * 24).for_each(|_| cluster.run_hour());
+        cluster.sweep_again();
         cluster.world.bucket.keys()
     };
     assert_eq!(keys(&[(1, None), (2, None), (3, None), (5, Some("damaged")), (6, Some("damaged"))]), keys(&[]));
