@@ -229,6 +229,7 @@ fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
         restore_millis: None,
         backups: Vec::new(),
         floor_millis: 0,
+        obstacles: Vec::new(),
         removed: 0,
         problem: Some(problem),
     };
@@ -359,7 +360,8 @@ fn the_archive_keeps_its_retention_and_what_backups_and_restores_need() {
     seen.restores = vec![restore];
     assert_eq!(trimmed(&seen), Some((92, vec![])), "a restore is under way");
     let (fact, answer) = asked("NewCluster", "{type: Latest}", "");
-    seen.restores[0].status = Some(restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), None));
+    let starting = yaml("{metadata: {name: staging}, spec: {version: 0.1.0, nodes: 3, storage: {size: 1Gi}}}");
+    seen.restores[0].status = Some(restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), Some(&starting)));
     assert_eq!(trimmed(&seen), Some((0, vec![])), "its plan names checkpoints of any age");
     for (ready, parent_bytes, lacks_files, day) in
         [("True", 7, false, 92), ("False", 0, false, 92), ("True", 0, true, 92), ("True", 0, false, 93)]

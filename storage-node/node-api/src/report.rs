@@ -111,6 +111,9 @@ pub struct ArchiveReport {
     /// The earliest moment that can be restored, in milliseconds since the Unix epoch; 0 where nothing was removed yet.
     #[serde(default)]
     pub floor_millis: u64,
+    /// On the leader of the first shard: why the cleanup keeps more than the floor needs, in a few sentences. Older nodes report none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub obstacles: Vec<String>,
     /// Objects that this process removed, since nobody can need them any more.
     #[serde(default)]
     pub removed: u64,

@@ -232,6 +232,7 @@ fn report() -> Report {
         restore_millis: None,
         backups: Vec::new(),
         floor_millis: 1_700_000_000_000,
+        obstacles: Vec::new(),
         removed: 5,
         problem: Some(problem()),
     };

@@ -54,10 +54,11 @@ impl Director {
         }
     }
 
-    /// Trims the archive, and logs what keeps it from growing. Ends only with the host.
+    /// Trims the archive, and logs what keeps it from growing or shrinking. Ends only with the host.
     pub async fn keep_archive(self) -> Result<(), Failure> {
         let mut looks = every(limits::ARCHIVE_LOOK_MILLIS);
         let mut said_ms = None;
+        let mut logged: Vec<String> = Vec::new();
         loop {
             looks.tick().await;
             let (Some(report), now) = (self.host.report().await, self.host.clock.now()) else { continue };
@@ -69,6 +70,11 @@ impl Director {
                 None if said_ms.take().is_some() => tracing::info!("the archive works again"),
                 _ => {}
             }
+            let obstacles = report.archive.as_ref().map(|archive| archive.obstacles.clone()).unwrap_or_default();
+            for obstacle in obstacles.iter().filter(|obstacle| !logged.contains(obstacle)) {
+                tracing::warn!("the cleanup of the archive is held back: {obstacle}");
+            }
+            logged = obstacles;
             for order in self.founder.trim(now.wall_ms, &report).into_iter().chain(self.founder.first_checkpoints(&report)) {
                 // One that is refused is given again at the next look.
                 self.ask(order).await?;

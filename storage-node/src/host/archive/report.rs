@@ -67,6 +67,7 @@ impl Archiver {
             objects: status.objects,
             restore_millis: open.checkpoints.restore_ms(),
             floor_millis: open.retaining.horizon.floor_ms,
+            obstacles: open.retaining.obstacles(cx.env.now.monotonic_ms),
             backups: open.retaining.recorded(),
             removed: open.retaining.removed(),
             problem: self.fence_problem().or(problem).or_else(|| open.publication.problem(cx.env.now.monotonic_ms)),

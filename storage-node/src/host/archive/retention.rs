@@ -8,6 +8,7 @@
 //! The leader of the first shard does it, while the path is its cluster's. Where it changes, the next one begins anew, with what was agreed.
 
 mod backups;
+mod obstacles;
 
 use super::{Archiver, context::ArchiveContext, object_calls::Requester};
 use crate::host::event::refused;
@@ -49,6 +50,7 @@ pub(crate) struct Retaining {
     cleared: Option<Retention>,
     /// Why the last sweep was given up; none where it came to its end.
     failure: Option<ObjectError>,
+    obstacles: obstacles::Obstacles,
     /// Objects that this process removed.
     removed: u64,
 }
@@ -176,6 +178,7 @@ impl Archiver {
         let attempt = self.next_attempt();
         if let Some(open) = &mut self.open {
             open.retaining.work = Some((attempt, work));
+            open.retaining.obstacles.began_ms = cx.env.now.monotonic_ms;
         }
         self.step_retention(cx, attempt, TaskEvent::Tick);
     }
@@ -188,6 +191,7 @@ impl Archiver {
             Work::Review(review) => {
                 let calls = review.step(now_ms, event);
                 if let Some(found) = review.finished() {
+                    retaining.obstacles.of_review = review.obstacles();
                     (retaining.found, retaining.work) = (Some(found), None);
                 }
                 calls
@@ -195,6 +199,7 @@ impl Archiver {
             Work::Sweep(sweep, kept) => {
                 let calls = sweep.step(now_ms, event);
                 if let Some(removed) = sweep.finished() {
+                    retaining.obstacles.of_sweep = sweep.obstacles();
                     retaining.removed += removed;
                     retaining.failure = sweep.failure().cloned();
                     if retaining.failure.is_none() {
