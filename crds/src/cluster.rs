@@ -2,6 +2,7 @@
 
 mod access;
 mod balance;
+mod cleanup;
 mod durability;
 mod integrity;
 mod mirror;
@@ -12,6 +13,7 @@ mod tables;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
 pub use balance::{Balance, LeaderBalance};
+pub use cleanup::{CleanupStatus, Hold, HoldState, HoldStatus};
 pub use durability::{Acknowledge, DurabilityPolicy};
 pub use integrity::{QuarantineStatus, Scrub, ScrubStatus};
 pub use mirror::{CurrentRole, DEFAULT_TABLE, Mirror, MirrorLocal, MirrorStatus, MirrorTls, Role, StreamSpec, StreamStatus};
@@ -595,6 +597,11 @@ fn keeps_store() -> Rule {
     Rule::new(format!("self.objectStoreRef == oldSelf.objectStoreRef || {IS_ABANDON_EDITED}"))
         .message("spec.archive.objectStoreRef cannot be changed: to move the archive, copy the bucket and then change the endpoint of the KVObjectStore")
         .field_path(".objectStoreRef")
+    /// Each hold pauses the cleanup of the archive until it expires. Declare one for a clone in another namespace or Kubernetes cluster:
+    /// its KVRestore shows the entry in `status.hold`. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub holds: Vec<Hold>,
 }
 
 fn keeps_path() -> Rule {

@@ -1,6 +1,6 @@
 //! `KVRestore`: what a bucket brings back, planned or done.
 
-use crate::{Condition, JobPhase, Problem, Reference, quantity::is_immutable};
+use crate::{Condition, Hold, JobPhase, Problem, Reference, quantity::is_immutable};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema, core::Rule};
 use schemars::JsonSchema;
@@ -148,6 +148,10 @@ pub struct KVRestoreStatus {
     /// downloaded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plan: Option<RestorePlan>,
+    /// The entry to add to `spec.archive.holds` of the source KVCluster, if that is in another namespace or Kubernetes cluster. It has no
+    /// effect until you do.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hold: Option<Hold>,
     /// Bytes fetched so far by all replicas together.
     pub bytes_done: i64,
     /// Progress of the download, in percent.
@@ -161,15 +165,16 @@ pub struct KVRestoreStatus {
     /// When the restore completed or failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Time>,
-    /// When the restored cluster stopped needing the source archive. The source archive keeps the data that was restored for one day after
-    /// this time.
+    /// Since when no cluster has needed the source archive for this restore. A source in the same namespace keeps the target for one day
+    /// after this time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_unused_since: Option<Time>,
     /// Why the restore is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
     /// The conditions `Complete`, `Independent` and `Failed`. `Complete` means that the restored cluster serves clients. `Independent`
-    /// means that the cluster no longer needs the source archive.
+    /// means that the cluster no longer needs the source archive. `SourceTrimmed` appears while the cluster misses objects of a state
+    /// that the source no longer keeps.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

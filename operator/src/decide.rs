@@ -204,6 +204,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) -> 
     if !state.plan.adding {
         decision.acts.extend(retention::go_on(seen, life, epoch));
     }
+    decision.status.cleanup = retention::cleanup_status(seen, state);
     let policy = view::policy(&seen.cluster);
     let is_created = seen.cluster.status.as_ref().is_some_and(|status| status.phase == ClusterPhase::Running);
     let lacks_roles = !is_created && parts.as_ref().is_some_and(|parts| roles::are_unknown(seen, &parts.document));

@@ -1,6 +1,6 @@
 //! What is known of a cluster.
 
-use super::{LostQuorum, MirrorStatus, QuarantineStatus, RecoveredShard, ScrubStatus, SplitStatus};
+use super::{CleanupStatus, LostQuorum, MirrorStatus, QuarantineStatus, RecoveredShard, ScrubStatus, SplitStatus};
 use crate::{AccessStatus, Condition, Problem, Size, TableStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -62,6 +62,9 @@ pub struct KVClusterStatus {
     /// The range of times that can be restored from the bucket, even if all volumes are lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
+    /// Present while something holds back the deletion of old data from the bucket, or `spec.archive.holds` has entries.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cleanup: Option<CleanupStatus>,
     /// Statistics about the values that tiering has moved to the bucket.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tiering: Option<TieringStatus>,

@@ -15,6 +15,7 @@ cluster:
         - {table: carts, role: Primary}
     recovery: {earliest: "2026-02-22T12:00:00Z", latest: &now "2026-03-01T12:00:00Z", bytesAtRisk: 20480, estimatedRestoreSeconds: 75}
     update: {done: 1, total: 3, current: orders-a-0, blockedBy: [pod orders-c-0 is not running]}
+    cleanup: {heldBy: ["KVRestore staging keeps its target until 2026-03-02T09:00:00Z"], heldSince: *now, holds: [{name: west/orders, state: Expired}]}
     members:
       - {pod: orders-a-0, zone: a, state: Up, leaders: 2, replicas: 3, version: 0.1.0, diskUsedPercent: 41}
       - {pod: orders-b-0, zone: b, state: Up, leaders: 1, replicas: 3, version: 0.1.0, diskUsedPercent: 39, scrub: {completed: *now, damagedFiles: 1, findings: [000012.sst has a wrong checksum]}}

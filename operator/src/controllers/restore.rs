@@ -3,9 +3,13 @@
 //! The KVCluster whose `spec.bootstrap.restoreRef` names it does the work ([`crate::decide`]); here is said what it takes, before any data
 //! moves, and what became of it. A target beyond the end is decided here as there, from the same plan.
 
+mod hold;
+
+pub use hold::{tell_trimmed, trim_question};
+
 use crate::{
     act,
-    bucket::{self, Inquiry, PlannedRestore},
+    bucket::{self, Inquiry, PlannedRestore, Question},
     context::{Context, within_deadline},
     decide::{gaps, needs_its_source},
     error::Error,
@@ -20,8 +24,8 @@ use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
 use strata_archive::{read::lineage::LineageError, restore::PlanError};
 use strata_crds::{
-    ClusterPhase, ErrorClass, JobPhase, KVCluster, KVClusterStatus, KVRestore, KVRestoreStatus, RestoreMode, RestorePlan, SourceDependency,
-    time_of_millis,
+    ClusterPhase, ErrorClass, Hold, JobPhase, KVCluster, KVClusterStatus, KVRestore, KVRestoreStatus, RestoreMode, RestorePlan,
+    SourceDependency, time_of_millis,
 };
 
 /// While one is under way, or its cluster needs the source.
@@ -43,7 +47,7 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
         decided = look(context, context.sources.live(), name).await?;
     }
     let Some((restore, next)) = decided else { return Ok(Action::await_change()) };
-    let pause = if next.source_unused_since.is_some() { AFTERWARDS } else { SOON };
+    let pause = if next.phase.is_terminal() && next.source_unused_since.is_some() { AFTERWARDS } else { SOON };
     act::replace_status(context, &restore, &KVRestore { status: Some(next), ..restore.clone() }).await?;
     Ok(Action::requeue(pause))
 }
@@ -51,23 +55,35 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
 /// A restore and its next status; none where it is gone, or nothing changes any more.
 async fn look(context: &Context, reader: Reader<'_>, name: &str) -> Result<Option<(KVRestore, KVRestoreStatus)>, Error> {
     let (fact, now) = (observe::restore_fact(reader, name).await?, Timestamp::now());
-    let is_open = |restore: &KVRestore| restore.metadata.deletion_timestamp.is_none() && needs_its_source(restore, now);
+    let has_ended = |restore: &KVRestore| restore.status.as_ref().is_some_and(|status| status.phase.is_terminal());
+    let is_open =
+        |restore: &KVRestore| restore.metadata.deletion_timestamp.is_none() && (!has_ended(restore) || needs_its_source(restore, now));
     let Some(restore) = fact.found.clone().filter(is_open) else { return Ok(None) };
     let refers = |cluster: &KVCluster| cluster.spec.bootstrap.restore_ref.as_ref().is_some_and(|reference| reference.name == name);
     let cluster = reader.list(refers).await?.into_iter().next();
-    if let Some(ended) = restore.status.as_ref().filter(|status| status.phase.is_terminal()) {
-        let next = watch_source(now, ended, cluster.as_ref());
-        return Ok(Some((restore, next)));
-    }
-    let mut answer = None;
-    let mut store = StoreFact::default();
-    if let (Ok(source), true) = (origin::source(&fact), is_unplanned(&restore)) {
-        let (fact, access) = observe::stores::store(context, reader, &source.question.store).await?;
-        let asker = restore.uid().unwrap_or_default();
-        answer = access.map(|access| context.inquiries.ask(now, &asker, &source.question, &access));
-        store = fact;
-    }
-    Ok(Some((restore, decide(now, &fact, &store, answer.as_ref(), cluster.as_ref()))))
+    let mut next = match restore.status.as_ref().filter(|status| status.phase.is_terminal()) {
+        Some(ended) => watch_source(now, ended, cluster.as_ref()),
+        None => {
+            let question = origin::source(&fact).ok().filter(|_| is_unplanned(&restore)).map(|source| source.question);
+            let (store, answer) = ask(context, reader, &restore, question).await?;
+            decide(now, &fact, &store, answer.as_ref(), cluster.as_ref())
+        }
+    };
+    let (_, answer) = ask(context, reader, &restore, trim_question(&fact, &next, cluster.as_ref())).await?;
+    tell_trimmed(now, &fact, answer.as_ref(), cluster.as_ref(), &mut next);
+    Ok(Some((restore, next)))
+}
+
+async fn ask(
+    context: &Context,
+    reader: Reader<'_>,
+    restore: &KVRestore,
+    question: Option<Question>,
+) -> Result<(StoreFact, Option<Inquiry>), Error> {
+    let Some(question) = question else { return Ok((StoreFact::default(), None)) };
+    let (store, access) = observe::stores::store(context, reader, &question.store).await?;
+    let asker = restore.uid().unwrap_or_default();
+    Ok((store, access.map(|access| context.inquiries.ask(Timestamp::now(), &asker, &question, &access))))
 }
 
 /// The status of a restore that has ended: whether its cluster still needs the source, and how much it has fetched since.
@@ -76,6 +92,9 @@ pub fn watch_source(now: Timestamp, old: &KVRestoreStatus, cluster: Option<&KVCl
     let need = cluster.and_then(need_of_source);
     let source_unused_since = need.is_none().then(|| old.source_unused_since.clone().unwrap_or(Time(now)));
     let mut status = KVRestoreStatus { source_unused_since, ..old.clone() };
+    if need.is_some() {
+        status.hold = old.hold.as_ref().map(|old| Hold { expires: hold::expiry(now, Some(old)), ..old.clone() });
+    }
     if let Some(cluster) = cluster {
         status.percent = percent_fetched(cluster);
         let (reason, message) = need.map_or(("Independent", "the cluster needs nothing from the source"), |need| ("NeedsSource", need));
@@ -105,6 +124,16 @@ fn is_unplanned(restore: &KVRestore) -> bool {
     restore.status.as_ref().is_none_or(|status| status.plan.is_none())
 }
 
+fn has_obeyed(cluster: &KVCluster, fact: &RestoreFact) -> bool {
+    cluster.status.as_ref().is_some_and(|status| status.restored_by.as_ref() == Some(&fact.name))
+}
+
+/// A cluster that depends on a source may only have forgotten its KVRestore, with the operator's ConfigMap.
+fn serves_other_data(cluster: &KVCluster, fact: &RestoreFact) -> bool {
+    let is_independent = |status: &KVClusterStatus| status.phase == ClusterPhase::Running && status.depends_on_source.is_none();
+    !has_obeyed(cluster, fact) && cluster.status.as_ref().is_some_and(is_independent)
+}
+
 /// What is said of a restore: a phase, and a class where something is wrong.
 type Said = (JobPhase, Option<ErrorClass>, String);
 
@@ -120,10 +149,16 @@ pub fn decide(
     let old = restore.status.clone().unwrap_or_default();
     let mut status = KVRestoreStatus { observed_generation: restore.metadata.generation.unwrap_or_default(), ..old.clone() };
     status.started_at.get_or_insert(Time(now));
-    let planned = match (&old.plan, origin::source(fact)) {
-        (Some(_), _) => Ok(()),
-        (None, Err((class, message))) => Err((JobPhase::Waiting, Some(class), message)),
-        (None, Ok(source)) => read(&source, store, answer).map(|plan| status.plan = Some(plan)),
+    let user = cluster.filter(|cluster| restore.spec.mode == RestoreMode::NewCluster && !serves_other_data(cluster, fact));
+    // The archive has moved on while nobody used the plan. Once a cluster has begun, a new plan could only fail it for nothing.
+    if let Some(user) = user.filter(|user| old.plan.is_some() && old.source_unused_since.is_some() && !has_obeyed(user, fact)) {
+        (status.plan, status.cluster) = (None, user.metadata.name.clone());
+    }
+    status.source_unused_since = user.is_none().then(|| old.source_unused_since.clone().unwrap_or(Time(now)));
+    let planned = match (status.plan.is_some(), origin::source(fact)) {
+        (true, _) => Ok(()),
+        (false, Err((class, message))) => Err((JobPhase::Waiting, Some(class), message)),
+        (false, Ok(source)) => read(&source, store, answer).map(|plan| status.plan = Some(plan)),
     };
     let (phase, class, message) = match (planned, restore.spec.mode) {
         (Err(said), _) => said,
@@ -131,6 +166,7 @@ pub fn decide(
         (Ok(()), RestoreMode::NewCluster) => follow(fact, cluster, &mut status),
     };
     status.phase = phase;
+    status.hold = hold::suggest(now, restore, &status);
     status.problem = class.map(|class| status::problem(now, old.problem.as_ref(), class, message.clone(), phase != JobPhase::Failed));
     status.ended_at = phase.is_terminal().then(|| old.ended_at.unwrap_or(Time(now)));
     let reason = class.map_or_else(|| format!("{phase:?}"), ErrorClass::name);
@@ -183,12 +219,16 @@ fn shown(plan: &PlannedRestore) -> RestorePlan {
 /// What became of the cluster that is filled.
 fn follow(fact: &RestoreFact, cluster: Option<&KVCluster>, status: &mut KVRestoreStatus) -> Said {
     let Some(cluster) = cluster else {
-        let message = format!("no KVCluster refers to it: create one with spec.bootstrap.restoreRef.name {}", fact.name);
+        let message = format!(
+            "no KVCluster refers to it: create one with spec.bootstrap.restoreRef.name {}; if the source is in another namespace or \
+             Kubernetes cluster, first add status.hold to its spec.archive.holds",
+            fact.name
+        );
         return (JobPhase::Pending, None, message);
     };
     status.cluster = cluster.metadata.name.clone();
     let of_cluster = cluster.status.clone().unwrap_or_default();
-    let obeyed = of_cluster.restored_by.as_ref() == Some(&fact.name);
+    let obeyed = has_obeyed(cluster, fact);
     if let Some(restore) = of_cluster.restore.as_ref().filter(|_| obeyed) {
         status.bytes_done = restore.bytes_done;
         status.percent = restore.percent;

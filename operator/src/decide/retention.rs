@@ -1,6 +1,11 @@
-//! What the archive need not keep any more: older than `spec.archive.retention`, and needed by no backup and no restore under way.
+//! What the archive need not keep any more: older than `spec.archive.retention`, and needed by no backup, restore or hold.
 //!
 //! A backup holds the floor back until the bucket records it. From then on nodes keep what it needs, until they are told to release it.
+
+mod holds;
+mod report;
+
+pub(super) use report::cleanup_status;
 
 use super::orders;
 use crate::{
@@ -24,10 +29,7 @@ const NEEDED_AFTERWARDS_MILLIS: u64 = 24 * 3_600_000;
 /// The orders that record backups in the bucket, release those that were deleted, and trim the archive.
 pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch) -> Vec<Act> {
     let Some((pod, store, archive)) = path_holder(seen, life) else { return Vec::new() };
-    let is_recorded = |backup: &KVBackup| archive.backups.iter().any(|record| is_record_of(record, backup));
-    let has_failed = |backup: &KVBackup| backup.status.as_ref().is_some_and(|status| status.phase == JobPhase::Failed);
-    let unrecorded: Vec<&KVBackup> =
-        seen.backups.iter().filter(|backup| is_of_life(backup, seen, life) && !has_failed(backup) && !is_recorded(backup)).collect();
+    let unrecorded = unrecorded(seen, life, archive);
     let records = unrecorded.iter().filter_map(|backup| record_backup(seen, backup.name_any(), backup.status.as_ref()?));
     let order = |kind, reason| orders::order(life, epoch, pod.clone(), store, kind, reason);
     let releases = archive.backups.iter().filter(|record| is_released(record, seen)).map(|record| {
@@ -36,6 +38,13 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch) -> Vec<Act> {
     });
     let trim = trim(seen, archive, &unrecorded).map(|kind| order(kind, "remove what is older than spec.archive.retention".to_owned()));
     records.take(BACKUP_ORDERS_MAX).chain(releases.take(BACKUP_ORDERS_MAX)).chain(trim).collect()
+}
+
+/// The backups that only the floor protects.
+fn unrecorded<'a>(seen: &'a Observation, life: &Life, archive: &ArchiveReport) -> Vec<&'a KVBackup> {
+    let is_recorded = |backup: &KVBackup| archive.backups.iter().any(|record| is_record_of(record, backup));
+    let has_failed = |backup: &KVBackup| backup.status.as_ref().is_some_and(|status| status.phase == JobPhase::Failed);
+    seen.backups.iter().filter(|backup| is_of_life(backup, seen, life) && !has_failed(backup) && !is_recorded(backup)).collect()
 }
 
 /// The leader of the first shard, once the path is its cluster's.
@@ -62,21 +71,20 @@ fn is_record_of(record: &RecordedBackup, backup: &KVBackup) -> bool {
     backup.metadata.name.as_ref() == Some(&record.name) && moment() == Some(record.time_millis)
 }
 
-/// Whether somebody deleted the KVBackup of a record, and no restore reads it. One that was lost with its namespace was not deleted.
+/// Whether somebody deleted the KVBackup of a record, and no restore or hold names it. One that was lost with its namespace was not deleted.
 fn is_released(record: &RecordedBackup, seen: &Observation) -> bool {
     let before = seen.cluster.annotations().get(ANNOTATION_RELEASE_BACKUPS).and_then(|text| text.parse().ok());
     let is_ours = record.namespace_uid == seen.namespace_uid || before.is_some_and(|before| record.time_millis < millis(&Time(before)));
     let is_read = readers(seen).any(|restore| restore.spec.target.backup.as_ref() == Some(&record.name));
-    is_ours && !is_read && !seen.backups.iter().any(|backup| is_record_of(record, backup))
+    let is_held = holds::in_force(seen).any(|hold| hold.backup.as_ref() == Some(&record.name));
+    is_ours && !is_read && !is_held && !seen.backups.iter().any(|backup| is_record_of(record, backup))
 }
 
 /// The order to trim the archive. It is given in every pass, so that the node knows of a backup or a restore as soon as there is one.
 fn trim(seen: &Observation, archive: &ArchiveReport, unrecorded: &[&KVBackup]) -> Option<OrderKind> {
-    let retention_millis = seen.cluster.spec.archive.as_ref()?.retention.as_ref()?.millis()?;
+    let retention_millis = retention_millis(seen)?;
     // Even a floor before its moment could take away the checkpoint that a restore reads, if the shard is idle. This order also ends a review.
-    if readers(seen)
-        .any(|restore| restore.status.as_ref().is_some_and(|status| status.plan.is_some() && status.source_unused_since.is_none()))
-    {
+    if is_paused(seen) {
         return Some(OrderKind::TrimArchive { before_millis: archive.floor_millis, keep: BTreeMap::new(), retention_millis });
     }
     let backups = || unrecorded.iter().copied();
@@ -104,6 +112,23 @@ fn is_of_life(backup: &KVBackup, seen: &Observation, life: &Life) -> bool {
     is_here && !is_abandoned && Some(&backup.spec.cluster_ref.name) == seen.cluster.metadata.name.as_ref()
 }
 
+fn retention_millis(seen: &Observation) -> Option<u64> {
+    seen.cluster.spec.archive.as_ref()?.retention.as_ref()?.millis()
+}
+
+/// Whether somebody may be reading the archive by a plan. The floor stays then, and with it the cold segments.
+fn is_paused(seen: &Observation) -> bool {
+    holds::in_force(seen).next().is_some() || readers(seen).any(is_reading)
+}
+
+/// A cluster does not wait while its KVRestore plans again.
+fn is_reading(restore: &KVRestore) -> bool {
+    restore
+        .status
+        .as_ref()
+        .is_some_and(|status| (status.plan.is_some() || status.cluster.is_some()) && status.source_unused_since.is_none())
+}
+
 /// Of a backup, nothing is needed from before it began.
 fn began(backup: &KVBackup) -> Option<u64> {
     let started = backup.status.as_ref().and_then(|status| status.started_at.as_ref());
@@ -123,7 +148,7 @@ fn needed_since(restore: &KVRestore, archive: &ArchiveReport) -> Option<u64> {
     record.map(|record| record.time_millis).or_else(|| target.time.as_ref().or(restore.metadata.creation_timestamp.as_ref()).map(millis))
 }
 
-/// Whether a restore is under way, or its cluster may still depend on what it was restored from.
+/// Whether a cluster may depend on the source of a restore. An unused restore counts for a day.
 pub(crate) fn needs_its_source(restore: &KVRestore, now: Timestamp) -> bool {
     let unused_since = restore.status.as_ref().and_then(|status| status.source_unused_since.as_ref());
     unused_since.is_none_or(|since| millis(&Time(now)) <= millis(since) + NEEDED_AFTERWARDS_MILLIS)

@@ -8,6 +8,7 @@ mod builders;
 mod conflicts;
 mod decide;
 mod durability;
+mod holds;
 mod jobs;
 mod lease;
 mod readiness;

@@ -61,6 +61,11 @@ impl View for Status {
             section("Problems", problems),
             section("Gaps in the archive", status.recovery.iter().flat_map(|recovery| &recovery.gaps)),
             section(
+                "Holds",
+                status.cleanup.iter().flat_map(|cleanup| &cleanup.holds).map(|hold| format!("{}: {:?}", hold.name, hold.state)),
+            ),
+            section("Cleanup held back by", status.cleanup.iter().flat_map(|cleanup| &cleanup.held_by)),
+            section(
                 &format!("Restart of {} blocked by", next.unwrap_or("the next pod")),
                 status.update.iter().flat_map(|update| &update.blocked_by),
             ),

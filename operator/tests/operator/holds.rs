@@ -1,0 +1,224 @@
+//! Holds, unused restores, and what the status says of the cleanup.
+
+use crate::{
+    bucket::{answer, put_cluster},
+    jobs::{serving, yaml},
+};
+use k8s_openapi::jiff::Timestamp;
+use std::sync::Arc;
+use strata_archive::{
+    format::{
+        documents::{ClusterDocument, Document, Retention},
+        layout::{Layout, Name},
+    },
+    store::MemoryObjects,
+};
+use strata_base::IncarnationId;
+use strata_crds::{CleanupStatus, ErrorClass, Hold, HoldState, JobPhase, KVCluster, KVRestoreStatus, Period, time_of_millis};
+use strata_node_api::{ArchiveReport, ClaimState, OrderKind, RecordedBackup};
+use strata_operator::{
+    bucket::{Ask, Inquiry, Question},
+    controllers::restore,
+    decide::decide,
+    decision::Act,
+    observation::{Observation, RestoreFact, StoreFact},
+    origin,
+};
+
+const DAY_MILLIS: u64 = 86_400_000;
+
+fn day(number: u64) -> Timestamp {
+    time_of_millis(number * DAY_MILLIS).0
+}
+
+fn reports(seen: &mut Observation) -> impl Iterator<Item = &mut ArchiveReport> {
+    seen.reports.values_mut().filter_map(|report| report.archive.as_mut())
+}
+
+/// On day 100, with a retention of ten days and the floor at day 89.
+fn source(holds: Vec<Hold>) -> Observation {
+    let mut seen = serving();
+    seen.now = day(100);
+    reports(&mut seen).for_each(|archive| (archive.claim, archive.floor_millis) = (ClaimState::Taken, 89 * DAY_MILLIS));
+    let archive = seen.cluster.spec.archive.as_mut().expect("it archives");
+    (archive.retention, archive.holds) = (Some(Period("240h".to_owned())), holds);
+    seen
+}
+
+fn hold(expires: u64, more: &str) -> Hold {
+    yaml(&format!("{{name: west, expires: '{}', {more}}}", day(expires)))
+}
+
+/// Checks the orders, and a part of each sentence of the status.
+#[track_caller]
+fn check(seen: &Observation, orders: &[&str], held_by: &[&str]) -> CleanupStatus {
+    let decision = decide(seen);
+    let given = decision.acts.into_iter().filter_map(|act| if let Act::Order { order, .. } = act { Some(order.order) } else { None });
+    let shown = given.filter_map(|order| match order {
+        OrderKind::ReleaseBackup { backup, .. } => Some(format!("release {}", backup.name)),
+        OrderKind::TrimArchive { before_millis, .. } => Some(format!("trim {}", before_millis / DAY_MILLIS)),
+        _ => None,
+    });
+    assert_eq!(shown.collect::<Vec<_>>(), orders);
+    let status = decision.status.cleanup.unwrap_or_default();
+    assert_eq!(status.held_by.len(), held_by.len(), "{status:?}");
+    assert!(status.held_by.iter().zip(held_by).all(|(sentence, part)| sentence.contains(*part)), "{status:?}");
+    status
+}
+
+#[test]
+fn a_hold_pauses_the_cleanup_until_it_expires_and_says_if_it_is_late() {
+    let state = |expires: u64, time: u64, order: &str, held_by: &[&str]| {
+        check(&source(vec![hold(expires, &format!("time: '{}'", day(time)))]), &[order], held_by).holds[0].state
+    };
+    assert_eq!(state(101, 99, "trim 89", &["hold west pauses"]), HoldState::Active);
+    assert_eq!(state(101, 89, "trim 89", &["hold west pauses"]), HoldState::Active);
+    assert_eq!(state(101, 88, "trim 89", &["came too late"]), HoldState::TooLate);
+    assert_eq!(state(100, 99, "trim 90", &[]), HoldState::Expired);
+}
+
+#[test]
+fn a_hold_keeps_its_backup_after_the_kvbackup_was_deleted() {
+    let mut seen = source(vec![hold(101, "backup: monday")]);
+    check(&seen, &["trim 89"], &["came too late"]);
+    let record = |name: &str| RecordedBackup { name: name.to_owned(), time_millis: 7, namespace_uid: seen.namespace_uid.clone() };
+    let records = vec![record("monday"), record("tuesday")];
+    reports(&mut seen).for_each(|archive| archive.backups.clone_from(&records));
+    check(&seen, &["release tuesday", "trim 89"], &["remove it once"]);
+    seen.now = day(101);
+    check(&seen, &["release monday", "release tuesday", "trim 91"], &["overdue"]);
+}
+
+#[test]
+fn the_status_names_what_holds_the_cleanup_and_since_when() {
+    let mut seen = source(Vec::new());
+    let backup = |began: u64| {
+        format!("{{metadata: {{name: b{began}, creationTimestamp: '{}'}}, spec: {{clusterRef: {{name: orders}}}}}}", day(began))
+    };
+    seen.backups.push(yaml(&backup(99)));
+    assert_eq!(check(&seen, &["trim 90"], &[]), CleanupStatus::default());
+    seen.backups.extend((80..87).rev().map(|began| yaml::<strata_crds::KVBackup>(&backup(began))));
+    reports(&mut seen).for_each(|archive| archive.obstacles = vec!["an object is damaged".to_owned()]);
+    let status = check(&seen, &[], &["KVBackup b80", "b81", "b82", "b83", "b84", "2 more KVBackups", "an object is damaged"]);
+    seen.cluster.status.get_or_insert_default().cleanup = Some(status);
+    seen.now = day(101);
+    reports(&mut seen).for_each(|archive| archive.claim = ClaimState::Elsewhere);
+    assert_eq!(check(&seen, &[], &["no node reports"]).held_since.map(|since| since.0), Some(day(100)));
+}
+
+/// A KVRestore, and the bucket of its source.
+struct Restoring {
+    fact: RestoreFact,
+    bucket: Arc<MemoryObjects>,
+}
+
+impl Restoring {
+    fn to(target: &str) -> Restoring {
+        let bucket = Arc::new(MemoryObjects::default());
+        put_cluster(&bucket, "shop/orders", 7, "other-uid", 9_000);
+        let found = Some(yaml(&format!(
+            "{{metadata: {{name: back, namespace: west, creationTimestamp: '{}'}},
+              spec: {{mode: NewCluster, source: {{objectStoreRef: {{name: s3}}, path: shop/orders}}, target: {target}}}}}",
+            day(80)
+        )));
+        Restoring { fact: RestoreFact { name: "back".to_owned(), found, backup: None }, bucket }
+    }
+
+    /// Publishes the source's cluster document `number`, with a floor.
+    fn trim(&self, number: u64, floor_day: u64) {
+        let incarnation = IncarnationId(7);
+        let question = Question { store: "s3".to_owned(), path: "shop/orders".to_owned(), ask: Ask::Document { incarnation } };
+        let first = answer(&self.bucket, &question).document.expect("it was put");
+        let retention = Some(Retention { floor_ms: floor_day * DAY_MILLIS, ..Retention::default() });
+        let next = ClusterDocument { number, retention, ..ClusterDocument::decode(first.as_bytes()).expect("it is whole") };
+        let key = Layout::new("shop/orders").expect("it is a path").key(Name::Cluster(incarnation, number));
+        self.bucket.tamper(&key, |_| Some(next.encode()));
+    }
+
+    /// As the controller does it.
+    fn pass(&mut self, today: u64, cluster: Option<&KVCluster>) -> KVRestoreStatus {
+        let ask = |question: Question| Inquiry::Found(Arc::new(answer(&self.bucket, &question)));
+        let old = self.fact.found.as_ref().and_then(|found| found.status.clone()).unwrap_or_default();
+        let plan = old.plan.is_none().then(|| ask(origin::source(&self.fact).expect("it has a source").question));
+        let mut next = if old.phase.is_terminal() {
+            restore::watch_source(day(today), &old, cluster)
+        } else {
+            restore::decide(day(today), &self.fact, &StoreFact::default(), plan.as_ref(), cluster)
+        };
+        let floor = restore::trim_question(&self.fact, &next, cluster).map(ask);
+        restore::tell_trimmed(day(today), &self.fact, floor.as_ref(), cluster, &mut next);
+        self.fact.found.as_mut().expect("it exists").status = Some(next.clone());
+        next
+    }
+
+    fn beside_its_source(&self) -> Observation {
+        let mut seen = source(Vec::new());
+        seen.restores.extend(self.fact.found.clone());
+        seen
+    }
+}
+
+fn cluster(status: &str) -> KVCluster {
+    yaml(&format!("{{metadata: {{name: copy}}, spec: {{version: 0.1.0, nodes: 3, storage: {{size: 1Gi}}}}, status: {{{status}}}}}"))
+}
+
+#[test]
+fn an_unused_restore_keeps_its_target_for_a_day() {
+    let serves_other_data = cluster("phase: Running");
+    for (target, user) in [("{type: Latest}", None), ("{type: Latest}", Some(&serves_other_data)), ("{type: Backup, backup: typo}", None)] {
+        let (mut young, mut old) = (Restoring::to(target), Restoring::to(target));
+        young.pass(99, user);
+        check(&young.beside_its_source(), &[], &["KVRestore back keeps its target until"]);
+        old.pass(98, user);
+        old.pass(100, user);
+        check(&old.beside_its_source(), &["trim 90"], &[]);
+    }
+}
+
+#[test]
+fn a_restore_that_is_used_later_plans_again() {
+    let (mut latest, starting) = (Restoring::to("{type: Latest}"), cluster(""));
+    assert!(latest.pass(80, None).plan.is_some());
+    assert_eq!(latest.pass(100, Some(&starting)).plan, None);
+    check(&latest.beside_its_source(), &["trim 89"], &["KVRestore back needs the archive"]);
+    let planned = latest.pass(100, Some(&starting));
+    assert!(planned.plan.is_some());
+    assert_eq!(latest.pass(101, Some(&starting)), planned);
+
+    let mut earlier = Restoring::to("{type: Time, time: '1970-01-01T00:00:09Z'}");
+    assert_eq!(earlier.pass(80, None).phase, JobPhase::Pending);
+    earlier.trim(1, 90);
+    earlier.pass(100, Some(&starting));
+    let failed = earlier.pass(100, Some(&starting));
+    assert_eq!((failed.phase, failed.problem.map(|problem| problem.class)), (JobPhase::Failed, Some(ErrorClass::TargetTooEarly)));
+}
+
+#[test]
+fn a_restore_shows_a_hold_that_its_source_accepts() {
+    let mut remote = Restoring::to("{type: Latest}");
+    remote.pass(80, None);
+    let hold = remote.pass(100, None).hold.expect("it has a plan");
+    assert_eq!((hold.expires.0, hold.time.is_none()), (day(107), true));
+    check(&source(vec![hold]), &["trim 89"], &["hold west/back pauses"]);
+}
+
+#[test]
+fn a_restore_that_misses_objects_says_whether_its_source_was_trimmed_past_it() {
+    let is_trimmed = |status: &KVRestoreStatus| status.conditions.iter().any(|condition| condition.type_ == "SourceTrimmed");
+    let missing = format!("problems: [{{class: NotFound, message: m, retryable: true, since: '{}', attempts: 1}}]", day(85));
+    for phase in ["Restoring", "Running, dependsOnSource: {absentBytes: 3}"] {
+        let well = format!("restoredBy: back, phase: {phase}");
+        let (failing, well) = (cluster(&format!("{well}, {missing}")), cluster(&well));
+        let mut remote = Restoring::to("{type: Latest}");
+        let begun = remote.pass(80, Some(&well));
+        assert_eq!(restore::trim_question(&remote.fact, &begun, Some(&well)), None);
+        remote.trim(1, 80);
+        assert!(!is_trimmed(&remote.pass(90, Some(&failing))), "the object was lost in another way");
+        remote.trim(2, 81);
+        let told = remote.pass(91, Some(&failing));
+        assert!(is_trimmed(&told) && told.problem.iter().all(|problem| problem.message.contains("trimmed past")), "{told:?}");
+        assert_eq!(restore::trim_question(&remote.fact, &told, Some(&failing)), None);
+        assert_eq!(remote.pass(91, Some(&failing)), told);
+        assert!(!is_trimmed(&remote.pass(92, Some(&well))), "the object was put back");
+    }
+}
