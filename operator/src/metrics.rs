@@ -235,6 +235,9 @@ pub const METRICS: &[Metric<Scrape>] = &[
             }
         },
     ),
+    Metric::gauge("strata_cleanup_held_seconds", CLUSTER, "How long the archive's cleanup has been held back, while it is.", |all, out| {
+        all.each_cluster(out, |status| Some(all.now.duration_since(status.cleanup.as_ref()?.held_since.as_ref()?.0).as_secs().max(0)));
+    }),
     Metric::gauge("strata_restore_percent", CLUSTER, "Progress of a running restore, in percent.", |all, out| {
         all.each_cluster(out, |status| Some(status.restore.as_ref()?.percent.into()));
     }),
@@ -273,7 +276,7 @@ mod tests {
         let then = time_of_millis(10_000);
         let full = json!({"class": "DiskFull", "message": "", "retryable": true, "since": then, "attempts": 1});
         let any = json!({"type": "Any", "status": "False", "reason": "Why", "message": "", "lastTransitionTime": then});
-        let status = json!({"recovery": {"latest": then}, "problems": [full, full], "conditions": [any]});
+        let status = json!({"recovery": {"latest": then}, "cleanup": {"heldSince": then}, "problems": [full, full], "conditions": [any]});
         KVCluster { status: serde_json::from_value(status).expect("a status"), ..cluster }
     }
 
@@ -287,6 +290,7 @@ mod tests {
         for wanted in [
             r#"strata_archive_lag_seconds{namespace="shop",cluster="orders"} 3"#,
             r#"strata_archive_lag_seconds{namespace="test",cluster="orders"} 3"#,
+            r#"strata_cleanup_held_seconds{namespace="shop",cluster="orders"} 3"#,
             r#"strata_problem{kind="KVCluster",namespace="shop",name="orders",class="DiskFull"} 1"#,
             r#"strata_condition{kind="KVCluster",namespace="shop",name="orders",type="Any",status="False",reason="Why"} 1"#,
         ] {

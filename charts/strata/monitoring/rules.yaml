@@ -173,6 +173,15 @@ groups:
           summary: "Writes to {{ $labels.namespace }}/{{ $labels.cluster }} do not reach the bucket."
           runbook_url: docs/src/runbooks/StrataArchiveLagging.md
 
+      - alert: StrataCleanupHeldBack
+        expr: |
+          max by (namespace, cluster) (strata_cleanup_held_seconds{job="strata-operator"}) > 2 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Old data of {{ $labels.namespace }}/{{ $labels.cluster }} is not deleted from the bucket."
+          runbook_url: docs/src/runbooks/StrataCleanupHeldBack.md
+
       - alert: StrataCheckpointsOverdue
         expr: |
           max by (namespace, cluster) (

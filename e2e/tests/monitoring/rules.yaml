@@ -446,6 +446,16 @@ tests:
       - {eval_time: 21m, expr: *firing, exp_samples: [{labels: '{alertname="StrataScrubOverdue"}', value: 1}]}
       - {eval_time: 24m, expr: *firing, exp_samples: []}
 
+  - name: the cleanup is held back for over two days, and then goes on
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_cleanup_held_seconds{job="strata-operator",namespace="n",cluster="c"}', values: 172200+60x20 stale}
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing, exp_samples: []}
+      - {eval_time: 18m, expr: *firing, exp_samples: [{labels: '{alertname="StrataCleanupHeldBack"}', value: 1}]}
+      - {eval_time: 23m, expr: *firing, exp_samples: []}
+
   - name: commands wait for memory for longer than a burst
     interval: 1m
     input_series:
