@@ -1,6 +1,8 @@
 //! The subcommands of `strata-node`, one module each. `run` is the default: a node of a cluster.
 
 pub mod bucket_arguments;
+#[cfg(feature = "disk")]
+pub mod rehearse;
 pub mod remove_archive;
 #[cfg(feature = "disk")]
 pub mod run;

@@ -3,7 +3,7 @@
 use clap::{Parser, Subcommand};
 use std::{ffi::CStr, io::Write, path::PathBuf, process::ExitCode, ptr::null_mut};
 use strata_node::{
-    cli::{remove_archive, standalone, verify_bucket, verify_replicas},
+    cli::{rehearse, remove_archive, standalone, verify_bucket, verify_replicas},
     config::Config,
     shell::governor,
 };
@@ -70,6 +70,10 @@ enum Command {
     ///
     /// Exit codes: 0 if the archive is sound, 1 if it is not, 2 if it cannot be read.
     VerifyBucket(verify_bucket::Arguments),
+    /// Restores a backup into a scratch folder, one shard at a time, and compares it with digests of the cluster. It only reads the bucket.
+    ///
+    /// Exit codes: 0 if the backup passed, 1 if it failed, 2 if there is no verdict.
+    Rehearse(Box<rehearse::Arguments>),
     /// Deletes the archive of a cluster that is gone for good, with its backups and cold values. Without --delete it only checks.
     ///
     /// Exit codes: 0 if the path is removed or could be, 1 if it is still in use, 2 if the bucket fails.
@@ -87,6 +91,8 @@ fn main() -> ExitCode {
     match &arguments.command {
         Some(Command::Standalone(standalone)) => end(standalone::run(standalone)),
         Some(Command::VerifyBucket(bucket)) => return verify_bucket::run(bucket, std::env::vars()),
+        // It skips the destructors of C++, as `end` does.
+        Some(Command::Rehearse(backup)) => signal_hook::low_level::exit(rehearse::run(backup, std::env::vars())),
         Some(Command::RemoveArchive(archive)) => return remove_archive::run(archive, std::env::vars()),
         Some(Command::VerifyReplicas(cluster)) => return verify_replicas::run(cluster, std::env::vars()),
         Some(Command::CheckConfig) | None => {}

@@ -36,6 +36,7 @@ mod payloads;
 mod quarantine;
 mod queues;
 mod recovery;
+mod rehearsals;
 mod repairs;
 mod replicas;
 mod restore;

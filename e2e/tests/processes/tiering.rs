@@ -29,7 +29,7 @@ const STRINGS: usize = 600;
 const STRING_BYTES: usize = 4 << 10;
 const FIELDS: usize = 200;
 
-fn options() -> Options {
+pub fn options() -> Options {
     let archive = ArchiveSettings { cold_after_seconds: Some(3), ..ArchiveSettings::below("scenario/tiering") };
     Options { settings: Settings { archive: Some(archive), ..Settings::default() }, ..Options::three_nodes(4) }
 }
@@ -50,7 +50,7 @@ async fn ask(client: &mut RedisClient, words: &[&[u8]]) -> Result<Value, Failure
 }
 
 /// Writes strings, a hash and a short string, and waits until all but the last lie in the bucket.
-async fn freeze(scene: &Scene, client: &mut RedisClient) -> Result<(), Failure> {
+pub async fn freeze(scene: &Scene, client: &mut RedisClient) -> Result<(), Failure> {
     for number in 0..STRINGS {
         ask(client, &[b"SET", format!("value:{number}").as_bytes(), &value(number)]).await?;
     }

@@ -1,0 +1,188 @@
+//! `strata-node rehearse`: restores a backup into scratch space, and compares it with digests of the live cluster.
+//!
+//! ```text
+//! plan ─► for each shard: fetch ─► replay to the digest's entry ─► compare ─► replay to the cut ─► read its segments ─► delete it
+//! ```
+//!
+//! The planner, the fetch machine and the replay are those of a node's restore. The object store refuses writes unsent.
+//!
+//! Exit codes: 0 passed, 1 failed, 2 no verdict.
+
+mod replay;
+mod segments;
+mod shard;
+
+use super::bucket_arguments::BucketArguments;
+use crate::{
+    config,
+    shell::{
+        runtime::clock::SystemClock,
+        s3::{inspect::BucketReader, object_stores::ObjectStores},
+    },
+};
+use clap::Args;
+use crossbeam_channel::RecvTimeoutError;
+use replay::LiveDigest;
+use std::{
+    fmt::Display,
+    fs,
+    io::Write,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+use strata_archive::{
+    format::layout::Layout,
+    restore::{Options, Plan, PlanError, Target},
+    store::{ErrorClass, ObjectError},
+};
+
+/// The pause before a request or a plan is repeated.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// Which backup to rehearse, and where.
+#[derive(Args, Clone)]
+pub struct Arguments {
+    #[command(flatten)]
+    bucket: BucketArguments,
+    /// Name of the backup. verify-bucket lists the names.
+    #[arg(long)]
+    backup: String,
+    /// An existing folder with room for twice the largest shard. Its contents are left alone.
+    #[arg(long)]
+    scratch: PathBuf,
+    /// What a shard held at a log entry, from status.digests of the KVBackup. Repeat it for each shard.
+    #[arg(long, value_name = "SHARD:INDEX:SHA256", value_parser = LiveDigest::parse)]
+    digest: Vec<LiveDigest>,
+    /// Give up after this many seconds.
+    #[arg(long, default_value_t = 43_200)]
+    deadline_seconds: u64,
+    /// How long to retry failures of the object store, and to wait for the record of a new backup, in seconds.
+    #[arg(long, default_value_t = 30)]
+    patience_seconds: u64,
+    /// Also write the verdict to this file, such as /dev/termination-log.
+    #[arg(long)]
+    verdict_file: Option<PathBuf>,
+}
+
+/// Why a rehearsal did not pass.
+#[derive(Debug)]
+enum Failure {
+    /// The backup cannot be restored, or differs from the cluster.
+    Unsound(String),
+    /// Something else went wrong, which says nothing about the backup.
+    NoVerdict(String),
+}
+
+impl From<ObjectError> for Failure {
+    fn from(error: ObjectError) -> Failure {
+        Failure::NoVerdict(format!("cannot read the bucket: {error}"))
+    }
+}
+
+impl Failure {
+    fn local(error: impl Display) -> Failure {
+        Failure::NoVerdict(error.to_string())
+    }
+
+    fn of_scratch(error: impl Display) -> Failure {
+        Failure::NoVerdict(format!("cannot restore into the scratch folder: {error}"))
+    }
+
+    /// For an object that is missing or damaged.
+    fn of_object(key: &str, error: ObjectError) -> Failure {
+        Failure::Unsound(match error.class {
+            ErrorClass::NotFound => format!("{key} is missing"),
+            _ if error.message.contains(key) => error.message,
+            _ => format!("{key}: {}", error.message),
+        })
+    }
+}
+
+/// Rehearses, prints the verdict, and returns the exit code. After the deadline a thread may still be inside RocksDB.
+pub fn run(arguments: &Arguments, variables: impl Iterator<Item = (String, String)>) -> i32 {
+    let settings = arguments.bucket.settings(variables).map_err(Failure::local);
+    let (code, verdict) = match settings.and_then(|settings| within_deadline(arguments, settings)) {
+        Ok(summary) => (0, format!("passed: {summary}")),
+        Err(Failure::Unsound(why)) => (1, format!("failed: {why}")),
+        Err(Failure::NoVerdict(why)) => (2, format!("no verdict: {why}")),
+    };
+    // Whoever closed the output reads the exit code.
+    let _ = writeln!(std::io::stdout(), "{verdict}");
+    if let Some(Err(error)) = arguments.verdict_file.as_ref().map(|file| fs::write(file, &verdict)) {
+        tell(&format!("cannot write --verdict-file: {error}"));
+    }
+    code
+}
+
+/// The work has its own thread, since a scan of a tablet cannot be interrupted.
+fn within_deadline(arguments: &Arguments, settings: config::Archive) -> Result<String, Failure> {
+    let folder = arguments.scratch.join(format!("rehearsal-{}-{}", SystemClock::start().wall_ms(), std::process::id()));
+    fs::create_dir(&folder).map_err(|error| Failure::NoVerdict(format!("cannot create {}: {error}; check --scratch", folder.display())))?;
+    let (sender, receiver) = crossbeam_channel::bounded(1);
+    let (seconds, arguments, scratch) = (arguments.deadline_seconds, arguments.clone(), folder.clone());
+    let work = move || {
+        // Requests go on in the runtime's workers while this thread waits for the disk.
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().map_err(Failure::local);
+        let _ = sender.send(runtime.and_then(|runtime| runtime.block_on(rehearse(&arguments, &settings, &scratch))));
+    };
+    std::thread::Builder::new().name("rehearsal".to_owned()).spawn(work).map_err(Failure::local)?;
+    let outcome = receiver.recv_timeout(Duration::from_secs(seconds));
+    if let Err(error) = fs::remove_dir_all(&folder) {
+        tell(&format!("cannot remove {}: {error}", folder.display()));
+    }
+    outcome.map_err(|error| match error {
+        RecvTimeoutError::Timeout => Failure::NoVerdict(format!("not finished within the deadline of {seconds} s")),
+        RecvTimeoutError::Disconnected => Failure::local("the rehearsal panicked"),
+    })?
+}
+
+async fn rehearse(arguments: &Arguments, settings: &config::Archive, scratch: &Path) -> Result<String, Failure> {
+    let stores = ObjectStores::read_only(settings, tokio::runtime::Handle::current());
+    let reader = BucketReader { stores, clock: SystemClock::start(), patience_millis: arguments.patience_seconds.saturating_mul(1_000) };
+    let plan = plan_backup(&reader, Layout::new(settings.path.as_str()).map_err(Failure::local)?, &arguments.backup).await?;
+    if let Some(digest) = arguments.digest.iter().find(|digest| plan.shards.iter().all(|shard| shard.shard != digest.shard)) {
+        return Err(Failure::Unsound(format!("the backup lacks shard {}, which has a digest", digest.shard)));
+    }
+    if let Some((shard, (last, _))) = plan.shards.iter().find_map(|shard| Some((shard.shard, shard.gap?))) {
+        return Err(Failure::Unsound(format!("the log of shard {shard} has a gap after entry {last}")));
+    }
+    let (shards, folder) = (plan.shards.len(), scratch.join("shard"));
+    let (mut compared, mut keys, mut cold) = (0_usize, 0_u64, 0_usize);
+    for (done, wanted) in plan.shards.iter().enumerate() {
+        tell(&format!("shard {}, {} of {shards}", wanted.shard, done + 1));
+        let digest = arguments.digest.iter().find(|digest| digest.shard == wanted.shard);
+        let checked = shard::check(&reader, &plan, wanted, digest.cloned(), &folder).await?;
+        fs::remove_dir_all(&folder).map_err(Failure::of_scratch)?;
+        compared += usize::from(checked.is_compared);
+        keys += checked.keys;
+        cold += checked.segments;
+    }
+    let bytes = plan.file_bytes() + plan.log_bytes();
+    Ok(format!("restored {keys} keys from {bytes} bytes, read {cold} segments, compared {compared} of {shards} shards"))
+}
+
+/// The bucket records a backup shortly after it is complete, so an unknown name is tried again.
+async fn plan_backup(reader: &BucketReader, layout: Layout, name: &str) -> Result<Plan, Failure> {
+    let deadline_ms = reader.clock.monotonic_ms().saturating_add(reader.patience_millis);
+    loop {
+        let options = Options { compares_entries: true, ..Options::default() };
+        match reader.plan(reader.stores.place(), layout.clone(), Target::Named(name.to_owned()), options).await?.0 {
+            Ok(plan) => return Ok(plan),
+            Err(PlanError::NoSuchBackup { .. }) if reader.clock.monotonic_ms() < deadline_ms => {
+                tell(&format!("waiting for the bucket to record backup {name}"));
+                pause().await;
+            }
+            Err(error @ PlanError::Level(_)) => return Err(Failure::local(error)),
+            Err(error) => return Err(Failure::Unsound(error.to_string())),
+        }
+    }
+}
+
+async fn pause() {
+    let _elapsed = tokio::time::timeout(RETRY, std::future::pending::<()>()).await;
+}
+
+fn tell(line: &str) {
+    // Progress that nobody reads is no failure.
+    let _ = writeln!(std::io::stderr(), "rehearse: {line}");
+}
