@@ -1,6 +1,6 @@
 //! `KVBackup`: a moment of a cluster, kept.
 
-use crate::{Condition, JobPhase, Problem, Reference};
+use crate::{BackupDigest, Condition, JobPhase, Problem, Reference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
@@ -58,6 +58,12 @@ pub struct KVBackupStatus {
     pub path: Option<String>,
     /// The checkpoint of each shard, sorted by shard id.
     pub checkpoints: Vec<BackupCheckpoint>,
+    /// Digests of the live shards, for a rehearsal. They are taken if the backup has the annotation `strata.dev/digest-timeout`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub digests: Vec<BackupDigest>,
+    /// When the backup began to wait for digests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digests_started_at: Option<Time>,
     /// Start time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Time>,

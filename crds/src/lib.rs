@@ -52,6 +52,7 @@ mod load;
 mod object_store;
 mod quantity;
 mod reference;
+mod rehearsal;
 mod restore;
 mod scheduled_backup;
 mod service;
@@ -73,6 +74,7 @@ pub use load::{KVLoad, KVLoadSpec, KVLoadStatus};
 pub use object_store::{Encryption, EncryptionKind, KVObjectStore, KVObjectStoreSpec, KVObjectStoreStatus, WebIdentity};
 pub use quantity::{Period, Size};
 pub use reference::{Reference, SecretKeyReference};
+pub use rehearsal::{BackupDigest, Rehearsal, RehearsalResult, RehearsalStatus};
 pub use restore::{
     BeyondEnd, KVRestore, KVRestoreSpec, KVRestoreStatus, RestoreMode, RestorePlan, RestoreSource, RestoreTarget, TargetKind,
 };

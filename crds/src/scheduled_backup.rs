@@ -1,7 +1,7 @@
 //! `KVScheduledBackup`: backups by the calendar, and their end.
 
 use crate::{
-    Condition, Period, Reference,
+    Condition, Period, Reference, Rehearsal, RehearsalStatus,
     quantity::{is_immutable, is_minutes},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -30,6 +30,7 @@ use serde::{Deserialize, Serialize};
     printcolumn(name = "State", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
     printcolumn(name = "Backups", type_ = "integer", json_path = ".status.backups"),
     printcolumn(name = "Newest", type_ = "date", json_path = ".status.newest.time", description = "Age of the newest complete backup."),
+    printcolumn(name = "Rehearsal", type_ = "string", json_path = ".status.conditions[?(@.type==\"Rehearsed\")].reason"),
     printcolumn(name = "Next", type_ = "string", json_path = ".status.nextRun"),
     printcolumn(name = "Message", type_ = "string", priority = "1", json_path = ".status.conditions[?(@.type==\"Ready\")].message")
 )]
@@ -42,14 +43,17 @@ pub struct KVScheduledBackupSpec {
     /// backup to catch up.
     #[schemars(length(max = 200))]
     pub schedule: String,
-    /// How long each backup is kept. The operator never deletes the newest complete backup, or a backup that a KVRestore needs. Default:
-    /// the value that the schedule had last, or 720h for a new one.
+    /// How long each backup is kept. The operator never deletes the newest complete backup, or a backup that a KVRestore or a rehearsal
+    /// needs. Default: the value that the schedule had last, or 720h for a new one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = is_minutes("spec.keepFor"))]
     pub keep_for: Option<Period>,
     /// If true, the schedule neither creates nor deletes backups. Default: false.
     #[serde(default)]
     pub suspend: bool,
+    /// If set, a Job regularly restores a new backup into scratch space, and compares it with digests of the live cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<Rehearsal>,
 }
 
 fn name_is_a_label() -> Rule {
@@ -76,7 +80,11 @@ pub struct KVScheduledBackupStatus {
     /// The newest complete backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest: Option<BackupSummary>,
+    /// Results of rehearsals, if `spec.rehearsal` is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rehearsal: Option<RehearsalStatus>,
     /// The condition `Ready`. It is false if the schedule is invalid or suspended, or if the last backup is blocked or has failed.
+    /// With `spec.rehearsal`, the condition `Rehearsed` says whether the last rehearsal passed.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

@@ -17,6 +17,7 @@ use k8s_openapi::{
     ByteString, NamespaceResourceScope,
     api::{
         apps::v1::{Deployment, StatefulSet},
+        batch::v1::Job,
         coordination::v1::Lease,
         core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret, Service},
         networking::v1::NetworkPolicy,
@@ -316,6 +317,13 @@ pub async fn create_backup(context: &Context, backup: &KVBackup) -> Result<(), E
         Err(kube::Error::Api(status)) if status.is_already_exists() => {}
         Err(error) => return Err(error.into()),
     }
+    Ok(())
+}
+
+/// Creates the Job of a rehearsal.
+pub async fn create_job(context: &Context, job: &Job) -> Result<(), Error> {
+    context.sources.api::<Job>().create(&PostParams::default(), job).await?;
+    tracing::info!(name = job.name_any(), "started a rehearsal");
     Ok(())
 }
 

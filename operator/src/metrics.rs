@@ -9,7 +9,7 @@ use std::{
     fmt::Debug,
     sync::{Mutex, MutexGuard, PoisonError},
 };
-use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, MemberState};
+use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, MemberState, RehearsalStatus};
 use strata_telemetry::metrics::{Metric, Series, render};
 
 /// For how long the pods of a cluster are exported after a pass saw them, in seconds: longer than a pass and the wait for the next.
@@ -19,11 +19,20 @@ const PODS_SECONDS_MAX: i64 = 180;
 pub trait Exported: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static {
     /// Its conditions, and the whole status of a cluster.
     fn exported(&self) -> (&[Condition], Option<&KVClusterStatus>);
+
+    /// The rehearsals of a schedule.
+    fn exported_rehearsal(&self) -> Option<&RehearsalStatus> {
+        None
+    }
 }
 
 impl<K: Told + Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static> Exported for K {
     fn exported(&self) -> (&[Condition], Option<&KVClusterStatus>) {
         (self.conditions(), None)
+    }
+
+    fn exported_rehearsal(&self) -> Option<&RehearsalStatus> {
+        self.rehearsal()
     }
 }
 
@@ -39,13 +48,15 @@ struct Object {
     name: String,
     conditions: Vec<Condition>,
     cluster: Option<KVClusterStatus>,
+    rehearsal: Option<RehearsalStatus>,
 }
 
 impl Object {
     fn of<K: Exported>(object: &K) -> Object {
         let (conditions, cluster) = object.exported();
         let (kind, namespace) = (K::kind(&()).into_owned(), object.namespace().unwrap_or_default());
-        Object { kind, namespace, name: object.name_any(), conditions: conditions.to_vec(), cluster: cluster.cloned() }
+        let rehearsal = object.exported_rehearsal().cloned();
+        Object { kind, namespace, name: object.name_any(), conditions: conditions.to_vec(), cluster: cluster.cloned(), rehearsal }
     }
 
     /// A set, since several nodes may have the same problem.
@@ -150,6 +161,12 @@ impl Scrape {
         self.notes.clusters.get(&(namespace.to_owned(), cluster.to_owned()))
     }
 
+    fn each_rehearsal(&self, out: &mut Series<'_>, value: impl Fn(&RehearsalStatus) -> Option<i64>) {
+        for Object { namespace, name, rehearsal, .. } in &self.objects {
+            rehearsal.iter().filter_map(&value).for_each(|value| out.add(&[namespace, name], value));
+        }
+    }
+
     fn each_cluster(&self, out: &mut Series<'_>, value: impl Fn(&KVClusterStatus) -> Option<i64>) {
         for (namespace, cluster, status) in self.clusters() {
             value(status).into_iter().for_each(|value| out.add(&[namespace, cluster], value));
@@ -158,6 +175,7 @@ impl Scrape {
 }
 
 const CLUSTER: &[&str] = &["namespace", "cluster"];
+const SCHEDULE: &[&str] = &["namespace", "name"];
 const POD: &[&str] = &["namespace", "cluster", "pod"];
 
 /// Every metric of the operator.
@@ -240,6 +258,23 @@ pub const METRICS: &[Metric<Scrape>] = &[
     }),
     Metric::gauge("strata_restore_percent", CLUSTER, "Progress of a running restore, in percent.", |all, out| {
         all.each_cluster(out, |status| Some(status.restore.as_ref()?.percent.into()));
+    }),
+    Metric::gauge(
+        "strata_rehearsal_age_seconds",
+        SCHEDULE,
+        "Time since a rehearsal passed, or else since they were turned on.",
+        |all, out| {
+            all.each_rehearsal(out, |status| {
+                let since = status.last_passed.as_ref().map(|last| &last.ended_at).or(status.enabled_at.as_ref())?;
+                Some(all.now.duration_since(since.0).as_secs().max(0))
+            });
+        },
+    ),
+    Metric::gauge("strata_rehearsal_max_age_seconds", SCHEDULE, "The age at which a rehearsal is overdue.", |all, out| {
+        all.each_rehearsal(out, |status| Some(status.max_age_seconds));
+    }),
+    Metric::gauge("strata_rehearsal_duration_seconds", SCHEDULE, "Duration of the last rehearsal that passed.", |all, out| {
+        all.each_rehearsal(out, |status| Some(status.last_passed.as_ref()?.duration_seconds));
     }),
     Metric::gauge("strata_operator_ready", &[], "1 once the operator has listed all its kinds from the API server.", |all, out| {
         out.set(u64::from(all.is_ready));

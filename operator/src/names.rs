@@ -24,6 +24,10 @@ pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 
 /// On a KVBackup: the KVScheduledBackup that created it, and will delete it.
 pub const LABEL_SCHEDULE: &str = "strata.dev/schedule";
+/// On the Job of a rehearsal and its pods: the name of the Job.
+pub const LABEL_REHEARSAL: &str = "strata.dev/rehearsal";
+/// On a KVBackup that takes digests for a rehearsal: how long it waits for them, such as `15m`.
+pub const ANNOTATION_DIGEST_TIMEOUT: &str = "strata.dev/digest-timeout";
 /// The label of a node's failure domain.
 pub const LABEL_ZONE: &str = "strata.dev/zone";
 /// What an object was made from: it is applied again only when this differs.

@@ -9,6 +9,7 @@ mod mirror;
 mod network_policy;
 mod object_store;
 mod pod_template;
+pub mod rehearsal;
 mod services;
 mod stateful_set;
 

@@ -1,12 +1,17 @@
 //! What all statuses share: conditions that remember when they changed, and problems that remember since when.
 
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
-use strata_crds::{Condition, ErrorClass, KVBackup, KVLoad, KVObjectStore, KVRestore, KVScheduledBackup, Problem};
+use strata_crds::{Condition, ErrorClass, KVBackup, KVLoad, KVObjectStore, KVRestore, KVScheduledBackup, Problem, RehearsalStatus};
 
 /// An object with conditions, whose changes are told.
 pub trait Told {
     /// What is said of it now.
     fn conditions(&self) -> &[Condition];
+
+    /// The rehearsals of a schedule.
+    fn rehearsal(&self) -> Option<&RehearsalStatus> {
+        None
+    }
 }
 
 impl Told for KVObjectStore {
@@ -34,6 +39,10 @@ impl Told for KVRestore {
 }
 
 impl Told for KVScheduledBackup {
+    fn rehearsal(&self) -> Option<&RehearsalStatus> {
+        self.status.as_ref()?.rehearsal.as_ref()
+    }
+
     fn conditions(&self) -> &[Condition] {
         self.status.as_ref().map_or(&[], |status| &status.conditions)
     }

@@ -89,6 +89,15 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.pod }} has not completed a scrub for twice its interval."
           runbook_url: docs/src/runbooks/StrataScrubOverdue.md
 
+      - alert: StrataRehearsalOverdue
+        expr: |
+          max by (namespace, name) (strata_rehearsal_age_seconds{job="strata-operator"} > strata_rehearsal_max_age_seconds{job="strata-operator"})
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "No rehearsal of {{ $labels.namespace }}/{{ $labels.name }} has passed for too long."
+          runbook_url: docs/src/runbooks/StrataRehearsalOverdue.md
+
       - alert: StrataMemoryShort
         expr: |
           max by (namespace, cluster, pod) (rate(strata_memory_account_waits_total{job="strata-nodes"}[3m])) > 1

@@ -39,6 +39,10 @@ rules:
   - apiGroups: [strata.dev]
     resources: [kvbackups]
     verbs: [create, delete]
+  # Rehearsals of backups. Kubernetes deletes the finished Jobs.
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [get, create]
   # So that what the operator makes may name its KVCluster as an owner that blocks deletion.
   - apiGroups: [strata.dev]
     resources: [kvclusters/finalizers]

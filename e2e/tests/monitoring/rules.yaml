@@ -456,6 +456,17 @@ tests:
       - {eval_time: 18m, expr: *firing, exp_samples: [{labels: '{alertname="StrataCleanupHeldBack"}', value: 1}]}
       - {eval_time: 23m, expr: *firing, exp_samples: []}
 
+  - name: a rehearsal is overdue, until one passes
+    interval: 1m
+    input_series:
+      - *operator
+      - {series: 'strata_rehearsal_age_seconds{job="strata-operator",namespace="n",name="s"}', values: 0+60x22 0+60x3}
+      - {series: 'strata_rehearsal_max_age_seconds{job="strata-operator",namespace="n",name="s"}', values: 240x30}
+    promql_expr_test:
+      - {eval_time: 18m, expr: *firing, exp_samples: []}
+      - {eval_time: 21m, expr: *firing, exp_samples: [{labels: '{alertname="StrataRehearsalOverdue"}', value: 1}]}
+      - {eval_time: 24m, expr: *firing, exp_samples: []}
+
   - name: commands wait for memory for longer than a burst
     interval: 1m
     input_series:

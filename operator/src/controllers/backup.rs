@@ -8,6 +8,8 @@
 //! - What holds it up is said with its class, and passes: it fails only if the cluster is restored, or its archive is trimmed past it.
 //! - Once it has `status.time`, nothing of it changes, and its record is ordered until a node reports it. Passes over the cluster do so, too.
 
+mod digests;
+
 use crate::{
     act,
     context::{Context, within_deadline},
@@ -98,7 +100,7 @@ pub fn decide(now: Timestamp, backup: &KVBackup, seen: Option<&Observation>) -> 
             ErrorClass::ReferenceMissing,
             format!("the KVCluster {} does not exist: create it, or delete this backup", backup.spec.cluster_ref.name),
         )),
-        Some(seen) => go_on(now, seen, &backup.name_any(), &mut status, &mut orders),
+        Some(seen) => go_on(now, backup, seen, &backup.name_any(), &mut status, &mut orders),
     };
     Decision { orders, status: conclude(now, backup, status, held) }
 }
@@ -145,7 +147,7 @@ fn conclude(now: Timestamp, backup: &KVBackup, mut status: KVBackupStatus, held:
 }
 
 /// The moment that is kept, once everything is there.
-fn go_on(now: Timestamp, seen: &Observation, name: &str, status: &mut KVBackupStatus, orders: &mut Vec<Act>) -> Result<u64, Held> {
+fn go_on(now: Timestamp, backup: &KVBackup, seen: &Observation, name: &str, status: &mut KVBackupStatus, orders: &mut Vec<Act>) -> Result<u64, Held> {
     let Some(archive) = &seen.cluster.spec.archive else {
         let message = "the cluster has no spec.archive, which a backup needs: add it, and create another KVBackup";
         return Err(Held::Fails(ErrorClass::ReferenceMissing, message.to_owned()));
@@ -208,7 +210,11 @@ fn go_on(now: Timestamp, seen: &Observation, name: &str, status: &mut KVBackupSt
     if count < shards.len() {
         return Err(trouble.map_or_else(|| Held::Works(format!("{count} of {} shards have a checkpoint", shards.len())), waits));
     }
-    let last_write = status.checkpoints.iter().map(|kept| kept.last_write_millis).max().unwrap_or_default();
+    if digests::collect(now, backup, seen, &shards, status, orders) {
+        return Err(Held::Works(format!("{} of {count} shards have a digest", status.digests.len())));
+    }
+    let digested = status.digests.iter().map(|digest| digest.time_millis);
+    let last_write = status.checkpoints.iter().map(|kept| kept.last_write_millis).chain(digested).max().unwrap_or_default();
     let moment = started.max(u64::try_from(last_write).unwrap_or_default());
     let latest = of_cluster.recovery.and_then(|recovery| recovery.latest);
     if latest.is_some_and(|latest| latest.0 >= time_of_millis(moment).0) {

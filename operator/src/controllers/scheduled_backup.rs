@@ -6,6 +6,8 @@
 //!
 //! Not done here, and why: nothing is deleted in the bucket. Nodes do that once a KVBackup is gone (`decide/retention.rs`).
 
+pub mod rehearsal;
+
 use crate::{
     act,
     context::{Context, within_deadline},
@@ -42,13 +44,14 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
         objects = read(context.sources.live(), name).await?;
     }
     let Some((schedule, backups, restores)) = objects else { return Ok(Action::await_change()) };
-    let Decision { create, delete, status } = decide(now, &schedule, &backups, &restores);
+    let Decision { create, delete, mut status } = decide(now, &schedule, &backups, &restores);
     for backup in delete {
         act::delete_backup(context, backup).await?;
     }
     if let Some(backup) = create {
         act::create_backup(context, &backup).await?;
     }
+    rehearsal::report(now, &schedule, rehearsal::advance(context, now, &schedule, &backups).await, &mut status);
     act::replace_status(context, &schedule, &KVScheduledBackup { status: Some(status), ..schedule.clone() }).await?;
     Ok(Action::requeue(SCHEDULE_PASS))
 }
@@ -90,11 +93,12 @@ pub fn decide<'a>(now: Timestamp, schedule: &KVScheduledBackup, backups: &'a [KV
         Ok((due, next)) => {
             let unfinished = own.iter().find(|backup| ended_at(backup).is_none());
             if unfinished.is_none() && status.last_run.as_ref().is_none_or(|last| last.0 < due) {
-                (create, status.last_run) = (Some(backup_for(schedule, due)), Some(Time(due)));
+                (create, status.last_run) = (Some(rehearsal::annotate(schedule, backups, due, backup_for(schedule, due))), Some(Time(due)));
             }
             status.next_run = Some(Time(next));
             let in_use = restores.iter().filter(|restore| needs_its_source(restore, now)).flat_map(|restore| &restore.spec.target.backup);
-            let spared: Vec<&String> = in_use.chain(status.newest.as_ref().map(|newest| &newest.name)).collect();
+            let rehearsed = rehearsal::pending(schedule, backups).and_then(|backup| backup.metadata.name.as_ref());
+            let spared: Vec<&String> = in_use.chain(rehearsed).chain(status.newest.as_ref().map(|newest| &newest.name)).collect();
             let is_old = |ended: Timestamp| ended.checked_add(keep_for).is_ok_and(|end| end <= now);
             delete.extend(own.iter().filter(|backup| ended_at(backup).is_some_and(is_old) && !spared.contains(&&backup.name_any())));
             let is_overdue = status.last_run.as_ref().is_some_and(|last| last.0 < due);

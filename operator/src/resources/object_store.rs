@@ -37,6 +37,15 @@ pub(super) fn settings(store: &KVObjectStoreSpec, folder: &str) -> String {
     settings.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?))).collect()
 }
 
+/// The same settings as flags of a command-line tool, which are named after the keys.
+pub(super) fn flags(store: &KVObjectStoreSpec, folder: &str) -> Vec<String> {
+    let flag = |(key, value): (&str, &str)| match value {
+        "true" => format!("--{}", key.replace('_', "-")),
+        quoted => format!("--{}={}", key.replace('_', "-"), quoted.trim_matches('"')),
+    };
+    settings(store, folder).lines().filter_map(|line| line.split_once(" = ")).map(flag).collect()
+}
+
 pub(super) fn volume(store: &KVObjectStoreSpec, name: &str) -> Volume {
     let entries = |secret: &Reference, keys: &[&str]| {
         let items = keys.iter().map(|&key| KeyToPath { key: key.to_owned(), path: key.to_owned(), mode: None }).collect();

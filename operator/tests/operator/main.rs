@@ -13,6 +13,7 @@ mod jobs;
 mod lease;
 mod readiness;
 mod recovery;
+mod rehearsals;
 mod repair;
 mod routine;
 mod schedules;

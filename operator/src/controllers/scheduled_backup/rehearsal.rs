@@ -1,0 +1,176 @@
+//! Rehearsals: which backup gets one, and what its Job found.
+//!
+//! ```text
+//! a new backup is annotated ─► it takes digests ─► Complete ─► Job ─► status.rehearsal.last
+//! ```
+//!
+//! The newest annotated backup is pending until the status has its result. Names of backups sort by their scheduled times.
+//! Jobs are not watched, and are read only while a backup is pending. No failure here ends the pass, so backups go on without any right to Jobs.
+
+use super::{backup_for, is_of, summary};
+use crate::{
+    act,
+    context::Context,
+    error::Error,
+    names::{ANNOTATION_DIGEST_TIMEOUT, LABEL_REHEARSAL},
+    observe,
+    resources::rehearsal::{job, job_name, timeout},
+    status::{self, Change},
+};
+use k8s_openapi::{
+    api::{batch::v1::Job, core::v1::Pod},
+    apimachinery::pkg::apis::meta::v1::Time,
+    jiff::Timestamp,
+};
+use kube::ResourceExt;
+use std::time::Duration;
+use strata_crds::{
+    ErrorClass, JobPhase, KVBackup, KVCluster, KVScheduledBackup, KVScheduledBackupStatus, Period, Rehearsal, RehearsalResult,
+};
+
+/// The default of `spec.rehearsal.every`.
+const EVERY: Duration = Duration::from_secs(168 * 3_600);
+
+/// The default of `spec.rehearsal.digestTimeout`.
+const DIGEST_TIMEOUT: &str = "15m";
+
+/// Maximum length of a verdict, in bytes. With the backup's name, it must fit into an event.
+const MESSAGE_BYTES_MAX: usize = 900;
+
+/// How far the pending rehearsal is.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Progress {
+    /// No Job is due, or the schedule is suspended.
+    Idle,
+    /// The Job cannot be read or created. The next pass tries again.
+    Blocked(ErrorClass, String),
+    /// The Job of this name exists.
+    Running(String),
+    /// The Job has ended.
+    Ended(RehearsalResult),
+}
+
+fn last(schedule: &KVScheduledBackup) -> Option<&RehearsalResult> {
+    schedule.status.as_ref()?.rehearsal.as_ref()?.last.as_ref()
+}
+
+fn duration(period: &Period) -> Duration {
+    period.millis().map_or(Duration::MAX, Duration::from_millis)
+}
+
+fn every(spec: &Rehearsal) -> Duration {
+    spec.every.as_ref().map_or(EVERY, duration)
+}
+
+/// The backup that is being rehearsed, or will be once it is complete.
+pub fn pending<'a>(schedule: &KVScheduledBackup, backups: &'a [KVBackup]) -> Option<&'a KVBackup> {
+    let annotated = backups.iter().filter(|backup| is_of(schedule, backup) && backup.annotations().contains_key(ANNOTATION_DIGEST_TIMEOUT));
+    let newest = annotated.max_by_key(|backup| backup.name_any())?;
+    let has_failed = newest.status.as_ref().is_some_and(|status| status.phase == JobPhase::Failed);
+    let is_new = last(schedule).is_none_or(|last| last.backup < newest.name_any());
+    (schedule.spec.rehearsal.is_some() && is_new && !has_failed).then_some(newest)
+}
+
+/// Annotates the new backup of the scheduled time `run`, if a rehearsal is due.
+pub(super) fn annotate(schedule: &KVScheduledBackup, backups: &[KVBackup], run: Timestamp, mut backup: KVBackup) -> KVBackup {
+    let Some(spec) = &schedule.spec.rehearsal else { return backup };
+    let earlier = run.checked_sub(every(spec)).ok().map(|earlier| backup_for(schedule, earlier).name_any());
+    let is_due = last(schedule).is_none_or(|last| !last.passed || earlier.is_some_and(|earlier| last.backup <= earlier));
+    if is_due && pending(schedule, backups).is_none() {
+        let timeout = spec.digest_timeout.as_ref().map_or(DIGEST_TIMEOUT, |period| period.0.as_str());
+        backup.annotations_mut().insert(ANNOTATION_DIGEST_TIMEOUT.to_owned(), timeout.to_owned());
+    }
+    backup
+}
+
+/// Reads the Job of the pending backup, or creates it.
+pub(super) async fn advance(context: &Context, now: Timestamp, schedule: &KVScheduledBackup, backups: &[KVBackup]) -> Progress {
+    let Some(backup) = pending(schedule, backups).filter(|backup| summary(backup).is_some()) else { return Progress::Idle };
+    read_or_create(context, now, schedule, backup).await.unwrap_or_else(|error| match error.rejection() {
+        Some(words) => Progress::Blocked(ErrorClass::ObjectRejected, shortened(&format!("cannot run the Job: {words}"))),
+        None => Progress::Blocked(ErrorClass::Unreachable, shortened(&error.to_string())),
+    })
+}
+
+async fn read_or_create(context: &Context, now: Timestamp, schedule: &KVScheduledBackup, backup: &KVBackup) -> Result<Progress, Error> {
+    let (reader, name) = (context.sources.live(), job_name(schedule, backup));
+    if let Some(found) = reader.get::<Job>(&name).await? {
+        let pods: Vec<Pod> = reader.list_by_label(LABEL_REHEARSAL, &name, |_| true).await?;
+        return Ok(result(now, backup, &found, &pods).map_or(Progress::Running(name), Progress::Ended));
+    }
+    if schedule.spec.suspend {
+        return Ok(Progress::Idle);
+    }
+    let missing = |kind: &str, name: &str| Progress::Blocked(ErrorClass::ReferenceMissing, format!("the {kind} {name} does not exist"));
+    let cluster_name = &schedule.spec.cluster_ref.name;
+    let Some(cluster) = reader.get_living::<KVCluster>(cluster_name).await? else { return Ok(missing("KVCluster", cluster_name)) };
+    let store_name = backup.status.as_ref().and_then(|status| status.object_store.as_deref()).unwrap_or_default();
+    let (fact, _) = observe::stores::store(context, reader, store_name).await?;
+    // Like the nodes, the Job keeps the settings that worked until new ones do.
+    let Some(store) = fact.verified.or(fact.spec) else { return Ok(missing("KVObjectStore", store_name)) };
+    act::create_job(context, &job(schedule, backup, &cluster, &store, &context.defaults)).await?;
+    Ok(Progress::Running(name))
+}
+
+/// The result of a Job that has ended. The verdict is the termination message of its last pod.
+pub fn result(now: Timestamp, backup: &KVBackup, job: &Job, pods: &[Pod]) -> Option<RehearsalResult> {
+    let status = job.status.as_ref()?;
+    let end = status.conditions.iter().flatten().find(|one| one.status == "True" && matches!(one.type_.as_str(), "Complete" | "Failed"))?;
+    let containers = pods.iter().filter_map(|pod| pod.status.as_ref()?.container_statuses.as_ref()).flatten();
+    let exits =
+        containers.filter(|container| container.name == "rehearse").filter_map(|container| container.state.as_ref()?.terminated.as_ref());
+    let exit = exits.max_by_key(|exit| exit.finished_at.as_ref().map(|time| time.0));
+    let passed = end.type_ == "Complete";
+    let reason = match passed {
+        true if backup.status.as_ref().is_some_and(|status| status.digests.len() < status.checkpoints.len()) => "PartlyCompared".to_owned(),
+        true => "Passed".to_owned(),
+        false if exit.is_some_and(|exit| exit.exit_code == 1) => ErrorClass::Damaged.name(),
+        false => "NoVerdict".to_owned(),
+    };
+    let message = match exit {
+        // A process that was killed gave no verdict.
+        Some(exit) if exit.exit_code > 2 => Some(format!("exit code {}: {}", exit.exit_code, exit.reason.as_deref().unwrap_or("Error"))),
+        _ => exit.and_then(|exit| exit.message.clone()).or_else(|| end.message.clone()),
+    };
+    let ended_at = end.last_transition_time.clone().unwrap_or(Time(now));
+    let duration_seconds = status.start_time.as_ref().map_or(0, |start| ended_at.0.duration_since(start.0).as_secs());
+    Some(RehearsalResult {
+        backup: backup.name_any(),
+        passed,
+        reason,
+        message: shortened(&message.unwrap_or_default()),
+        ended_at,
+        duration_seconds,
+    })
+}
+
+fn shortened(message: &str) -> String {
+    message.trim().char_indices().take_while(|(at, _)| *at < MESSAGE_BYTES_MAX).map(|(_, letter)| letter).collect()
+}
+
+/// Adds `status.rehearsal` and the condition `Rehearsed` to the status that [`super::decide`] made.
+pub fn report(now: Timestamp, schedule: &KVScheduledBackup, progress: Progress, status: &mut KVScheduledBackupStatus) {
+    let Some(spec) = &schedule.spec.rehearsal else {
+        status.rehearsal = None;
+        return;
+    };
+    let runs = super::runs_around(now, &schedule.spec, Duration::ZERO);
+    let interval = runs.map_or(Duration::ZERO, |(due, next)| next.duration_since(due).unsigned_abs()).max(every(spec));
+    let max_age = spec.max_age.as_ref().map_or(interval.saturating_mul(2).saturating_add(timeout(spec)), duration);
+    let state = status.rehearsal.get_or_insert_default();
+    state.enabled_at.get_or_insert(Time(now));
+    state.max_age_seconds = i32::try_from(max_age.as_secs()).unwrap_or(i32::MAX).into();
+    state.job = if let Progress::Running(name) = &progress { Some(name.clone()) } else { None };
+    if let Progress::Ended(ended) = &progress {
+        state.last = Some(ended.clone());
+        state.last_passed = ended.passed.then(|| ended.clone()).or(state.last_passed.take());
+    }
+    let (holds, reason, message) = match (progress, &state.last) {
+        (Progress::Blocked(class, message), _) => (false, class.name(), message),
+        (_, Some(last)) => (last.passed, last.reason.clone(), format!("KVBackup {}: {}", last.backup, last.message)),
+        (_, None) => (false, "Pending".to_owned(), "no rehearsal has ended yet".to_owned()),
+    };
+    let before = schedule.status.as_ref().map(|before| before.conditions.as_slice()).unwrap_or_default();
+    let change = Change { now, generation: schedule.metadata.generation, reason, message };
+    status.conditions.push(status::condition(before, &change, "Rehearsed", holds));
+}
