@@ -198,7 +198,11 @@ fn say(seen: &Observation, life: &Life, pod: &str, report: &Report, decision: &m
     }
     if let Some(problem) = &archive.problem {
         let class = ErrorClass::named(&problem.class).unwrap_or(ErrorClass::Internal);
-        let refuses = if archive.refuses_writes { "; its log has reached spec.archive.localLogBound, so writes are rejected" } else { "" };
+        let refuses = if report.is_log_full || archive.refuses_writes {
+            "; its log has reached spec.archive.localLogBound, so writes are rejected"
+        } else {
+            ""
+        };
         let message = match class {
             ErrorClass::VolumesBehind => or_abandon(&format!("{}. {RESTORE_VOLUMES}", problem.message)),
             ErrorClass::ArchiveMissing => or_abandon(&problem.message),

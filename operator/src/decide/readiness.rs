@@ -69,15 +69,21 @@ fn shows_service(seen: &Observation, report: &Report, replica: &ShardReport) -> 
     }
 }
 
-/// Why a node that leads shards refuses all writes to them.
+/// Why a node that leads shards refuses all or most writes to them.
 fn refusal(pod: &str, report: &Report) -> Option<(ErrorClass, String)> {
     report.shards.iter().find(|replica| replica.role == ShardRole::Leader)?;
     if report.disk.free_bytes < report.disk.reserve_bytes / 2 {
         return Some((ErrorClass::DiskFull, format!("{pod} refuses nearly all writes, since its volume is full: raise spec.storage.size")));
     }
-    let problem = report.archive.as_ref()?.problem.as_ref()?;
-    let class = ErrorClass::named(&problem.class).filter(|class| [ErrorClass::VolumesBehind, ErrorClass::ForeignOwner].contains(class))?;
-    Some((class, format!("{pod} refuses all writes: {}", problem.message)))
+    let problem = report.archive.as_ref().and_then(|archive| archive.problem.as_ref());
+    let class = problem.and_then(|problem| ErrorClass::named(&problem.class)).unwrap_or(ErrorClass::Internal);
+    let cause = problem.map_or("uploads do not keep up, on this node or another", |problem| problem.message.as_str());
+    if [ErrorClass::VolumesBehind, ErrorClass::ForeignOwner].contains(&class) {
+        return Some((class, format!("{pod} refuses all writes: {cause}")));
+    }
+    // Older nodes report only the second flag.
+    let is_full = report.is_log_full || report.archive.as_ref().is_some_and(|archive| archive.refuses_writes);
+    is_full.then(|| (class, format!("{pod} refuses writes that add data, since its log has reached spec.archive.localLogBound: {cause}")))
 }
 
 /// The problem that keeps clients from being served.

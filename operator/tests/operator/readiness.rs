@@ -105,3 +105,22 @@ fn one_pass_that_hangs_ends_ready() {
     let later = Observation::of(seen.cluster, seen.now + Duration::from_secs(20));
     assert_eq!(unobserved(&later, seen.now, None).conditions[0].status, "Unknown");
 }
+
+#[test]
+fn a_leader_whose_log_is_at_its_bound_is_not_ready() {
+    let bounds: [Change; 2] = [
+        |seen| seen.reports.values_mut().for_each(|report| report.is_log_full = true),
+        |seen| seen.reports.values_mut().flat_map(|report| &mut report.archive).for_each(|archive| archive.refuses_writes = true),
+    ];
+    for (state, expected) in [("failing Timeout", "False Timeout"), ("published", "False Internal")] {
+        for (path, fill) in PATHS.into_iter().flat_map(|path| bounds.map(|fill| (path, fill))) {
+            let mut seen = seen_after(&format!("{RUNNING}pod orders-a-0 archives {state}"));
+            let reports = seen.reports.clone();
+            path(&mut seen);
+            fill(&mut seen);
+            assert_eq!(ready_after(&mut seen, 0), expected);
+            seen.reports = reports;
+            assert!(ready_after(&mut seen, 1).starts_with("True"), "{state}");
+        }
+    }
+}

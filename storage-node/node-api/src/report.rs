@@ -20,6 +20,10 @@ pub struct Report {
     /// Whether its shards can be added to a new archive: the build knows how, and the store never had one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_add_archive: bool,
+    /// Whether it refuses writes that add data because its unarchived log is at its bound. Unlike [`ArchiveReport::refuses_writes`], this counts
+    /// the shards that it follows. It must not hold back a rollout, which may be the cure for their leaders.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_log_full: bool,
     /// The store on its disk.
     pub store: StoreId,
     /// The life of this process: drawn anew at every start.

@@ -199,7 +199,7 @@ impl Host<()> {
     }
 
     pub(super) fn is_archive_full(&self) -> bool {
-        self.machines.values().any(Machine::is_archive_full)
+        self.report().is_log_full
     }
 
     pub(super) fn archiver(&self) -> (&Archiver, ArchiveView<'_, ()>) {

@@ -22,6 +22,7 @@ enum Part {
 pub(crate) struct LoopPart {
     pub(crate) shards: Vec<ShardReport>,
     pub(crate) damaged: Vec<DamagedReplica>,
+    pub(crate) is_log_full: bool,
     pub(crate) problems: Vec<Problem>,
 }
 
@@ -64,7 +65,8 @@ impl ReportPart {
         if let (Some(tables), Some((table, load))) = (&mut report.tables, archiver.load) {
             tables.load = tables.catalog.loading().is_some_and(|loading| loading.id == table).then_some(load);
         }
-        for LoopPart { shards, damaged, problems } in loops {
+        for LoopPart { shards, damaged, is_log_full, problems } in loops {
+            report.is_log_full |= is_log_full;
             report.shards.extend(shards);
             report.integrity.damaged.extend(damaged);
             report.problems.extend(problems);
@@ -109,11 +111,6 @@ impl<T> Machine<T> {
     /// Of a shard loop: how far its shutdown is.
     pub fn departure(&self) -> Departure {
         if let Core::Loop(shards) = &self.core { shards.departure(self.env.tick, &self.archive) } else { Departure::default() }
-    }
-
-    /// Of a shard loop: whether writes that grow data are refused because the local log is full.
-    pub fn is_archive_full(&self) -> bool {
-        matches!(&self.core, Core::Loop(shards) if shards.is_archive_full(&self.env.settings, &self.archive))
     }
 
     /// Of the archiver: the age of the oldest state that the checkpoints of led shards hold, and the interval that should bound it; both in

@@ -19,8 +19,6 @@ use strata_telemetry::metrics::Metric;
 pub struct Scrape {
     report: Report,
     is_ready: bool,
-    /// Unlike the report, this counts the log of followed shards, too.
-    is_archive_full: bool,
     /// With the interval of checkpoints; both in milliseconds.
     checkpoint_age: Option<(u64, u64)>,
     slowest_turn_micros: u64,
@@ -36,10 +34,8 @@ pub struct Scrape {
 impl Scrape {
     /// None where the event loop does not answer in time.
     pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>, clients: &Clients, governor: &Governor) -> Option<Scrape> {
-        let parts =
-            host.look_at_all(|machine| (machine.report(), machine.unready(), machine.is_archive_full(), machine.checkpoint_age())).await?;
+        let parts = host.look_at_all(|machine| (machine.report(), machine.unready(), machine.checkpoint_age())).await?;
         let is_ready = parts.iter().all(|(_, unready, ..)| unready.is_none());
-        let is_archive_full = parts.iter().any(|(_, _, is_full, _)| *is_full);
         let checkpoint_age = parts.iter().find_map(|(.., age)| *age);
         let mut report = crate::host::ReportPart::join(parts.into_iter().map(|(part, ..)| part));
         let routes = host.routes.borrow().clone();
@@ -51,7 +47,6 @@ impl Scrape {
         Some(Scrape {
             report,
             is_ready,
-            is_archive_full,
             checkpoint_age,
             slowest_turn_micros: host.slowest_turn_micros(),
             findings: host.integrity.clone(),
@@ -260,7 +255,7 @@ pub const METRICS: &[Metric<Scrape>] = &[
         &[],
         "1 while writes are rejected because the unarchived log is at its bound.",
         |node, out| {
-            out.set(node.archive().map(|_| u64::from(node.is_archive_full)));
+            out.set(node.archive().map(|_| u64::from(node.report.is_log_full)));
         },
     ),
     Metric::gauge("strata_archive_failing", &["class"], "1 while uploads to the archive fail, by class of the last error.", |node, out| {

@@ -29,7 +29,8 @@ impl<T> ShardLoop<T> {
             let own = replica.stopped.as_ref().or(replica.damage.reason()).map(String::as_str);
             Some(DamagedReplica { shard: replica.shard, reason: own.or(node.log_damage.as_deref())?.to_owned() })
         });
-        LoopPart { shards: shards.collect(), damaged: damaged.collect(), problems: copies.chain(stopped).collect() }
+        let is_log_full = self.is_archive_full(&env.settings, archive);
+        LoopPart { shards: shards.collect(), damaged: damaged.collect(), is_log_full, problems: copies.chain(stopped).collect() }
     }
 }
 
