@@ -63,7 +63,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     let Some(first) = first.filter(|_| decision.status.phase == ClusterPhase::Running) else { return };
     let catalog = tables::catalog(seen);
     let mut pass = Pass { seen, life, view, decision, catalog, next: catalog.clone(), loads: BTreeMap::new() };
-    pass.next.feature_level = super::versions::next_level(seen, pass.decision);
+    pass.next.feature_level = super::versions::next_level(seen, life, pass.decision);
     let splitting = catalog
         .ordered_split()
         .filter(|split| !pass.is_lost(split.parent))

@@ -3,6 +3,7 @@
 use super::{objects, status};
 use crate::{
     decision::Decision,
+    life::{self, Life},
     observation::{Observation, PodFact},
     places::places,
     tables,
@@ -40,20 +41,25 @@ pub(super) fn first_level(seen: &Observation) -> Option<FeatureLevel> {
 }
 
 /// The level of the next catalog. The status says why, if that is not the declared one.
-pub(super) fn next_level(seen: &Observation, decision: &mut Decision) -> FeatureLevel {
+pub(super) fn next_level(seen: &Observation, life: &Life, decision: &mut Decision) -> FeatureLevel {
     let (current, supported) = (tables::catalog(seen).feature_level, supported(seen));
     let number = |level: FeatureLevel| i32::try_from(level.0).unwrap_or(i32::MAX);
     decision.status.feature_level = Some(FeatureLevelStatus { current: number(current), supported: supported.map(number) });
     // Nobody asked for the first level, so it is no problem if a rollback has put it out of reach.
     let first = seen.state().and_then(|state| state.plan.feature_level).unwrap_or(current).min(supported.unwrap_or(FeatureLevel::NEWEST));
-    let wanted = seen.cluster.spec.feature_level.map_or(current.max(first), |level| FeatureLevel(level.unsigned_abs()));
-    if wanted == current {
+    let agreed = life::ours(seen, life).map(|(_, report)| report.stored_level).fold(current, FeatureLevel::max);
+    if agreed > current {
+        let until = if seen.cluster.spec.archive.is_some() { ": it takes effect when the bucket records it" } else { "" };
+        decision.status.waiting.push(format!("feature level {agreed} is agreed and cannot be cancelled{until}"));
+    }
+    let wanted = seen.cluster.spec.feature_level.map_or(agreed.max(first), |level| FeatureLevel(level.unsigned_abs()));
+    if wanted == current && agreed == current {
         return current;
     }
     // Pods are not outdated until their StatefulSet is changed, and the change may be a rollback.
     let is_rolling = seen.pods.values().any(|pod| pod.is_outdated) || !objects::are_sets_current(seen, &objects::wanted(seen).0);
     let why = match supported.filter(|_| !is_rolling) {
-        _ if wanted < current => format!("the cluster is at level {current}, which cannot be lowered: set it to {current}"),
+        _ if wanted < agreed => format!("the cluster is at level {agreed}, which cannot be lowered: set it to {agreed}"),
         _ if wanted > FeatureLevel::NEWEST => {
             format!("the operator supports up to {}: upgrade it, or lower the field", FeatureLevel::NEWEST)
         }

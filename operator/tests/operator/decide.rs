@@ -99,6 +99,7 @@ fn empty_node(store: StoreId, pod: &str) -> Report {
         newest_level: strata_base::FeatureLevel::NEWEST,
         takes_outlines: true,
         may_add_archive: true,
+        stored_level: Default::default(),
         is_log_full: false,
         integrity: Default::default(),
         store,

@@ -106,6 +106,18 @@ fn restored_and_adopted_clusters_are_not_raised() {
 }
 
 #[test]
+fn an_agreed_raise_stays_in_the_status_when_the_field_is_taken_back() {
+    for declared in [None, Some(1), Some(2)] {
+        let mut seen = declaring(None, |_| {});
+        seen.cluster.spec.feature_level = declared;
+        node(&mut seen).stored_level = FeatureLevel(2);
+        let decision = decide(&seen);
+        assert!(decision.status.waiting.iter().any(|what| what.starts_with("feature level 2 is agreed")), "{declared:?}");
+        assert_eq!(problem(&decision).contains("cannot be lowered: set it to 2"), declared == Some(1));
+    }
+}
+
+#[test]
 fn the_level_is_never_lowered() {
     let mut seen = declaring(Some(2), |_| {});
     for declared in [None, Some(1)] {

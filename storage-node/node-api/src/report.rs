@@ -20,6 +20,9 @@ pub struct Report {
     /// Whether its shards can be added to a new archive: the build knows how, and the store never had one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_add_archive: bool,
+    /// The feature level that its volume requires. It is above that of the catalog while an agreed raise waits for the bucket.
+    #[serde(default, skip_serializing_if = "FeatureLevel::is_first")]
+    pub stored_level: FeatureLevel,
     /// Whether it refuses writes that add data because its unarchived log is at its bound. Unlike [`ArchiveReport::refuses_writes`], this counts
     /// the shards that it follows. It must not hold back a rollout, which may be the cure for their leaders.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

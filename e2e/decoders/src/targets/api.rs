@@ -242,6 +242,7 @@ fn report() -> Report {
         newest_level: Default::default(),
         takes_outlines: false,
         may_add_archive: false,
+        stored_level: Default::default(),
         is_log_full: false,
         integrity: Default::default(),
         store: StoreId(101),

@@ -65,6 +65,7 @@ fn answers(replica: ShardReport) -> Seen {
         newest_level: Default::default(),
         takes_outlines: false,
         may_add_archive: false,
+        stored_level: Default::default(),
         is_log_full: false,
         integrity: Default::default(),
         store,

@@ -21,6 +21,7 @@ impl Control {
             newest_level: FeatureLevel::NEWEST,
             takes_outlines: true,
             may_add_archive: self.state.identity.archive.is_null(),
+            stored_level: FeatureLevel(identity.format),
             is_log_full: false,
             store: identity.store,
             banned: identity.banned.clone(),

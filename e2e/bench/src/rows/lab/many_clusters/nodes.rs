@@ -61,6 +61,7 @@ impl Nodes {
             newest_level: FeatureLevel::NEWEST,
             takes_outlines: true,
             may_add_archive: false,
+            stored_level: Default::default(),
             is_log_full: false,
             integrity: Default::default(),
             store: StoreId(address.to_bits().into()),
