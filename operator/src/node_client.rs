@@ -21,6 +21,9 @@ use strata_node_api::{Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPORT_PATH, R
 use strata_telemetry::{child_span, spans};
 use tokio::time::timeout;
 
+/// The start of the error for a report that only later operators read.
+pub const NEWER_NODE: &str = "is newer than the operator";
+
 /// A client for the nodes of one cluster.
 #[derive(Clone, Debug)]
 pub struct NodeClient {
@@ -73,11 +76,20 @@ impl NodeClient {
             if !status.is_success() {
                 return Err(format!("{status}: {}", String::from_utf8_lossy(&body[..body.len().min(200)])));
             }
-            serde_json::from_slice(&body).map_err(|error| format!("invalid response: {error}"))
+            serde_json::from_slice(&body).map_err(|error| unreadable(&body, &error))
         };
         let answer =
             timeout(NODE_DEADLINE, exchange).await.unwrap_or_else(|_| Err(format!("no answer within {} s", NODE_DEADLINE.as_secs())));
         answer.inspect_err(|error| spans::fail(&span, error))
+    }
+}
+
+/// Why an answer cannot be decoded. Reports of older builds always decode, so a whole report that does not is from a newer one.
+fn unreadable(body: &[u8], error: &serde_json::Error) -> String {
+    let answer: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    match answer["version"].as_str().zip(answer["newestLevel"].as_u64()) {
+        Some((version, level)) => format!("{NEWER_NODE} (version {version}, feature level {level})"),
+        None => format!("invalid response: {error}"),
     }
 }
 
@@ -115,6 +127,14 @@ fn is_distrust(alert: AlertDescription) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_report_of_a_newer_node_is_told_from_a_broken_answer() {
+        let told = |body: &[u8]| unreadable(body, &serde_json::from_slice::<Report>(body).expect_err("it does not decode"));
+        let newer = br#"{"version":"9.0.0","newestLevel":99,"state":{"state":"novel"}}"#;
+        assert_eq!(told(newer), "is newer than the operator (version 9.0.0, feature level 99)");
+        assert!(told(&newer[..40]).starts_with("invalid response"));
+    }
 
     #[test]
     fn distrust_is_told_in_plain_words() {

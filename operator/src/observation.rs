@@ -192,6 +192,11 @@ pub enum Stranded {
 }
 
 impl Observation {
+    /// Whether a pod answered with a report that only later operators read.
+    pub fn is_newer(&self, pod: &str) -> bool {
+        self.unreached.get(pod).is_some_and(|error| error.starts_with(crate::node_client::NEWER_NODE))
+    }
+
     /// What orders follow from, where it is known.
     pub fn state(&self) -> Option<&OperatorState> {
         self.state.as_ref().ok()?.as_ref()

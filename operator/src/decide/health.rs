@@ -180,6 +180,7 @@ fn empty_service(seen: &Observation) -> Option<String> {
 fn is_silent_for_long(seen: &Observation, member: &MemberStatus) -> bool {
     member.store.is_some()
         && member.quarantine.is_none()
+        && !seen.is_newer(&member.pod)
         && member.silent_since.as_ref().is_some_and(|since| seen.now.duration_since(since.0).as_secs() >= SILENT_SECONDS_MAX)
 }
 

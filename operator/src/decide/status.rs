@@ -99,7 +99,8 @@ fn members(seen: &Observation) -> Vec<MemberStatus> {
         let store = stores.get(&pod).copied();
         // Nodes tell of everybody whom they ever heard, and how long ago.
         let is_recent = |heard: &strata_node_api::Heard| heard.millis_ago <= silence_max;
-        let is_heard = seen.reports.values().flat_map(|report| &report.heard).any(|heard| Some(heard.store) == store && is_recent(heard));
+        let is_heard = seen.is_newer(&pod)
+            || seen.reports.values().flat_map(|report| &report.heard).any(|heard| Some(heard.store) == store && is_recent(heard));
         let unheard = if machines::is_left_empty(seen, &pod) { MemberState::Empty } else { MemberState::Down };
         MemberStatus {
             zone,

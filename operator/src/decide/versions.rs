@@ -79,8 +79,12 @@ pub(super) fn refusal(pod: &PodFact) -> Option<&String> {
     pod.last_error.as_ref().filter(|error| error.contains(UnsupportedLevel::REMEDY) || error.contains(UNKNOWN_KEY))
 }
 
-/// Names the first such pod.
+/// Names the first pod that is too new for the operator, and the first that is too old for the cluster.
 pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
+    if let Some((pod, error)) = seen.unreached.iter().find(|(pod, _)| seen.is_newer(pod)) {
+        let message = format!("{pod} {error}, and its report cannot be read: upgrade the operator");
+        status::problem(seen, status, ErrorClass::WrongVersion, message, false);
+    }
     if let Some((pod, error)) = seen.pods.iter().find_map(|(pod, fact)| Some((pod, refusal(fact)?))) {
         let message = format!("{pod} runs a version that is too old for this cluster: raise spec.version or correct spec.image ({error})");
         status::problem(seen, status, ErrorClass::WrongVersion, message, false);

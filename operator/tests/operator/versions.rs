@@ -118,6 +118,19 @@ fn an_agreed_raise_stays_in_the_status_when_the_field_is_taken_back() {
 }
 
 #[test]
+fn a_node_that_is_newer_than_the_operator_is_not_called_silent() {
+    let mut seen = declaring(None, |_| {});
+    seen.reports.remove(POD);
+    seen.unreached.insert(POD.to_owned(), strata_operator::node_client::NEWER_NODE.to_owned());
+    pass(&mut seen);
+    seen.now += std::time::Duration::from_secs(60);
+    let decision = decide(&seen);
+    assert!(problem(&decision).ends_with("upgrade the operator"), "{decision:?}");
+    assert!(decision.status.problems.iter().all(|problem| problem.class != ErrorClass::NodesSilent));
+    assert!(decision.status.members.iter().all(|member| member.state != strata_crds::MemberState::Down));
+}
+
+#[test]
 fn the_level_is_never_lowered() {
     let mut seen = declaring(Some(2), |_| {});
     for declared in [None, Some(1)] {
