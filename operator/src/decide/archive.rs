@@ -254,14 +254,7 @@ fn recovery(
     let leaders = leaders(seen, life, shards);
     let is_complete = leaders.len() == shards.len();
     let mut now = old.unwrap_or_default();
-    if parts.document.parent.is_none() && parts.document.added_at().is_none() && !parts.plan.members.is_empty() {
-        now.earliest = now.earliest.or_else(|| seen.cluster.metadata.creation_timestamp.clone());
-    }
-    let floor_ms = life::ours(seen, life).filter_map(|(_, report)| Some(report.archive.as_ref()?.floor_millis)).max().unwrap_or(0);
-    if floor_ms > 0 {
-        let floor = time_of_millis(floor_ms.max(parts.document.added_at().unwrap_or_default().millis()));
-        now.earliest = Some(now.earliest.take().filter(|earliest| earliest.0 >= floor.0).unwrap_or(floor));
-    }
+    now.earliest = status::restorable::earliest(seen, life, parts, now.earliest.take());
     let before = now.latest.clone();
     if is_complete && let Some(millis) = leaders.iter().map(|leader| leader.recovery_latest_millis).min().filter(|millis| *millis > 0) {
         let reached = time_of_millis(millis);
@@ -272,9 +265,7 @@ fn recovery(
     // Nodes restore side by side, so the slowest one decides.
     let restore_ms = life::ours(seen, life).filter_map(|(_, report)| report.archive.as_ref()?.restore_millis).max();
     now.estimated_restore_seconds = restore_ms.map(|millis| millis.div_ceil(1_000) as i64).or(now.estimated_restore_seconds);
-    let gap =
-        |leader: &&ShardArchive| leader.gaps.iter().map(|(from, to)| format!("entries {from} to {to} of a shard")).collect::<Vec<_>>();
-    now.gaps = parts.plan.gaps.iter().cloned().chain(leaders.iter().flat_map(gap)).collect();
+    now.gaps = parts.plan.gaps.iter().cloned().chain(status::restorable::gaps(seen, life, shards, &now)).collect();
     let latest = now.latest.as_ref()?;
     let is_awaited = |earliest: &Time| latest.0 < earliest.0 && add_archive::is_reached_soon(seen, life, earliest);
     (!parts.plan.adding || !now.earliest.as_ref().is_some_and(is_awaited)).then_some(now)

@@ -1,5 +1,7 @@
 //! What is said about a cluster.
 
+pub(super) mod restorable;
+
 use super::{
     health, integrity, readiness,
     repair::{machines, quarantine},

@@ -15,6 +15,7 @@ mod readiness;
 mod recovery;
 mod rehearsals;
 mod repair;
+mod restorable;
 mod routine;
 mod schedules;
 mod sizes;
