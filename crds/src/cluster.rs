@@ -588,6 +588,11 @@ pub struct Archive {
     /// Lets `abandon` go ahead in a cluster with tiering although no cold values were copied to `path`. They cannot be read afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abandon_cold_values: Option<bool>,
+    /// Each hold pauses the cleanup of the archive until it expires. Declare one for a clone in another namespace or Kubernetes cluster:
+    /// its KVRestore shows the entry in `status.hold`. Default: none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub holds: Vec<Hold>,
 }
 
 /// In CEL: the same edit sets, changes or removes `abandon`.
@@ -597,11 +602,6 @@ fn keeps_store() -> Rule {
     Rule::new(format!("self.objectStoreRef == oldSelf.objectStoreRef || {IS_ABANDON_EDITED}"))
         .message("spec.archive.objectStoreRef cannot be changed: to move the archive, copy the bucket and then change the endpoint of the KVObjectStore")
         .field_path(".objectStoreRef")
-    /// Each hold pauses the cleanup of the archive until it expires. Declare one for a clone in another namespace or Kubernetes cluster:
-    /// its KVRestore shows the entry in `status.hold`. Default: none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
-    pub holds: Vec<Hold>,
 }
 
 fn keeps_path() -> Rule {

@@ -330,6 +330,9 @@ pub const STALE_STATE_TICKS: u64 = 10;
 /// Maximum time that a shard loop or the archiver may be silent before `/healthz` fails, in milliseconds.
 pub const MACHINE_SILENCE_MILLIS_MAX: u64 = 10_000;
 
+/// Maximum time that opening the disk may make no progress before `/healthz` fails, in milliseconds. One slow fsync must fit in.
+pub const OPENING_STALL_MILLIS_MAX: u64 = 120_000;
+
 /// Maximum size of the committed entries that wait in the archiver's mailbox, for all loops together. Beyond it the archiver reads the Raft log.
 pub const FEED_BYTES_MAX: usize = 128 << 20;
 

@@ -3,4 +3,5 @@
 pub mod api;
 pub mod api_client;
 pub mod metrics;
+mod opening;
 pub mod probes;

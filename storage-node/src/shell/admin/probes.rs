@@ -1,12 +1,15 @@
 //! `/healthz`, `/readyz` and `/metrics`: plain, read-only, without a certificate.
 
-use super::metrics::{METRICS, Scrape};
+use super::{
+    metrics::{METRICS, Scrape},
+    opening::Opening,
+};
 use crate::{
     host::{Machine, MachineId},
     shell::{
         client::{node_view::ClientCounters, registry::Clients},
         governor::Governor,
-        runtime::threads::HostHandle,
+        runtime::{clock::SystemClock, threads::HostHandle},
     },
 };
 use axum::{
@@ -16,7 +19,11 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use std::{io, os::fd::AsFd, sync::Arc};
+use std::{
+    io,
+    os::fd::AsFd,
+    sync::{Arc, Mutex, PoisonError},
+};
 use strata_telemetry::metrics::{CONTENT_TYPE, render};
 use tokio::{net::TcpListener, task::JoinSet};
 
@@ -38,12 +45,20 @@ pub fn router(status: Status) -> Router {
     Router::new().route("/healthz", get(health)).route("/readyz", get(ready)).route("/metrics", get(metrics)).with_state(status)
 }
 
-/// Answers `/healthz` while the node opens its disk, which may take longer than any startup probe waits. It ends when the result is dropped.
+/// Answers `/healthz` while the calling thread opens the disk, which may take any time as long as it advances. It ends when the result is dropped.
 pub fn answer_while_opening(listener: &TcpListener) -> io::Result<JoinSet<io::Result<()>>> {
     let listener = TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())?;
     // A connection that stayed open would never reach the real pages.
     let close = [(header::CONNECTION, "close")];
-    let (alive, unready) = ((close.clone(), "ok\n"), (StatusCode::SERVICE_UNAVAILABLE, close, "the node opens its disk\n"));
+    let unready = (StatusCode::SERVICE_UNAVAILABLE, close.clone(), "the node opens its disk\n");
+    let (opening, clock) = (Arc::new(Mutex::new(Opening::of_this_thread())), SystemClock::start());
+    let alive = move || async move {
+        if opening.lock().unwrap_or_else(PoisonError::into_inner).hangs(clock.monotonic_ms()) {
+            tracing::error!("opening the disk makes no progress: check the volume");
+            return (StatusCode::SERVICE_UNAVAILABLE, close, "opening the disk makes no progress\n");
+        }
+        (StatusCode::OK, close, "ok\n")
+    };
     let pages = Router::new().route("/healthz", get(alive)).fallback(unready);
     let mut task = JoinSet::new();
     task.spawn(async move { axum::serve(listener, pages).await });
