@@ -19,6 +19,7 @@ mod backup;
 pub mod cost;
 pub mod fetch;
 mod history;
+mod kept;
 mod outline;
 mod planner;
 mod shard;
@@ -294,6 +295,14 @@ pub enum PlanError {
         /// The incarnation that knows the others.
         parent: IncarnationId,
     },
+    /// Retention has deleted that state of an earlier incarnation.
+    #[error(
+        "the retention has deleted that state of incarnation {incarnation}: choose a later incarnation, or a backup that strata-node verify-bucket lists"
+    )]
+    Freed {
+        /// The incarnation that was asked for.
+        incarnation: IncarnationId,
+    },
     /// The bucket no longer reaches the cut that was planned.
     #[error("the archived log of shard {shard} ends at index {reached}, before the planned index {}", cut.index)]
     CutUnreachable {
@@ -338,7 +347,7 @@ impl PlanError {
             PlanError::Lineage(LineageError::AmbiguousLineage { .. }) => "AmbiguousLineage",
             PlanError::Lineage(LineageError::Damaged { .. }) | PlanError::Damaged { .. } => "Damaged",
             PlanError::Lineage(LineageError::ParentMissing { .. }) | PlanError::Missing { .. } | PlanError::Unfinished { .. } => "Missing",
-            PlanError::TooEarly { .. } | PlanError::OtherTables { .. } => "TooEarly",
+            PlanError::TooEarly { .. } | PlanError::OtherTables { .. } | PlanError::Freed { .. } => "TooEarly",
             PlanError::NoSuchBackup { .. } => "NoSuchBackup",
             PlanError::CutUnreachable { .. } => "CutUnreachable",
             PlanError::Level(_) => "WrongVersion",
@@ -373,11 +382,7 @@ impl Subject {
         let parent = lineage::choose(survey, options.incarnation)?;
         let document = survey.incarnations.get(&parent).and_then(|found| found.newest());
         let document = document.ok_or_else(|| LineageError::ParentMissing { parent: Box::new(parent.clone()) })?;
-        if let (Target::Time(target_ms), Some(kept), Some(first)) = (target, &document.retention, document.shards.first())
-            && *target_ms < kept.floor_ms
-        {
-            return Err(PlanError::TooEarly { shard: first.shard, earliest_ms: kept.floor_ms, target_ms: *target_ms });
-        }
+        kept::check(survey, &parent, target)?;
         let target = &target.completed_by(&survey.incarnations[&parent]);
         let tables = tables::choose(document, target)?;
         let mut shards = splits::choose(document, &tables, target)?;

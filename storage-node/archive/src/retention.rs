@@ -16,8 +16,9 @@
 //!
 //! So a DELETE may be late, repeated, or sent by somebody who does not lead any more. No safety rests on clocks, lists or conditions.
 //!
-//! Not done here, and why: parents of a restored cluster stay whole, since its cold values may lie there.
+//! [`EarlierTrim`] applies the same floor to the incarnations that had the path before.
 
+mod earlier;
 mod held;
 mod horizon;
 mod obstacles;
@@ -25,6 +26,7 @@ mod records;
 mod review;
 mod sweep;
 
+pub use earlier::{EarlierOrders, EarlierOutcome, EarlierTrim};
 pub use horizon::Horizon;
 pub use review::{Review, Subject};
 pub use sweep::Sweep;

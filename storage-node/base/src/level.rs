@@ -61,6 +61,8 @@ impl FeatureLevel {
     pub const NEW_ARCHIVES: FeatureLevel = FeatureLevel(8);
     /// The record of a backup has an object of its own, and cluster documents name it in one line.
     pub const BACKUP_OBJECTS: FeatureLevel = FeatureLevel(8);
+    /// A cluster document says what is kept of the earlier incarnations of its path.
+    pub const EARLIER_INCARNATIONS: FeatureLevel = FeatureLevel(8);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

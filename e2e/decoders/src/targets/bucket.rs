@@ -90,6 +90,7 @@ pub(super) const CLUSTERS: Target = Target {
         "storage-node/archive/src/format/documents.rs",
         "storage-node/archive/src/format/documents/cluster.rs",
         "storage-node/archive/src/format/documents/backup.rs",
+        "storage-node/archive/src/format/documents/remains.rs",
     ],
     play: document::<ClusterDocument>,
     samples: || vec![("restored", cluster().encode().to_vec()), ("with_backup", with_backup().encode().to_vec())],
@@ -318,7 +319,7 @@ fn cluster() -> ClusterDocument {
             log: BTreeMap::from([(LifeId(11), 70)]),
             first_document: None,
             backups: Vec::new(),
-            gone: Default::default(),
+            ..Retention::default()
         }),
     }
 }

@@ -19,6 +19,7 @@ mod checkpoint;
 mod child;
 mod cluster;
 mod owner;
+mod remains;
 mod seal;
 
 pub use attachment::AttachmentDocument;
@@ -30,6 +31,7 @@ pub use cluster::{
     ClusterDocument, Fork, LifeDocument, Lifetime, MemberDocument, Origin, Retention, ShardDocument, SplitFrom, TableDocument,
 };
 pub use owner::{OwnedIncarnation, Owner, ParentReference};
+pub use remains::{Pins, Remains};
 pub use seal::Seal;
 
 use crate::limits::DOCUMENT_BYTES_MAX;

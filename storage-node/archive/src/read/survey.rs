@@ -19,6 +19,7 @@ mod checkpoints;
 mod cursor;
 mod damage;
 mod documents;
+mod earlier;
 mod held;
 mod late;
 mod life;
@@ -37,7 +38,7 @@ pub use whole::Surveyor;
 use crate::{
     Place,
     format::{
-        documents::{Backup, CheckpointDocument, ClusterDocument, Owner, ParentReference},
+        documents::{Backup, CheckpointDocument, ClusterDocument, Owner, ParentReference, Remains},
         layout::{Layout, LifeId},
         log_object::{LogPlace, RunSummary},
     },
@@ -79,6 +80,8 @@ pub struct IncarnationSurvey {
     pub held: Held,
     /// For each life whose log begins with a loss: the moment up to which backups are known to need nothing of that.
     pub unharmed_until_ms: BTreeMap<LifeId, u64>,
+    /// What its successors keep of it, if they trim it. Its newest document is then changed to say so.
+    pub remains: Option<Remains>,
 }
 
 impl Survey {

@@ -55,7 +55,7 @@ pub(super) async fn read_record(client: &Client, survey: &mut Survey, target: &T
         }
     }
     // Above the floor, a KVBackup says all that its record would.
-    let is_above = found.newest().is_some_and(|newest| newest.floor_ms() <= time_ms);
+    let is_above = found.remains.is_none() && found.newest().is_some_and(|newest| newest.floor_ms() <= time_ms);
     let is_told = is_above && matches!(target, Target::Backup { checkpoints, .. } if !checkpoints.is_empty());
     let Some(object) = unread.filter(|_| !is_told) else { return Ok(()) };
     survey.damaged = client.damaged();
@@ -117,7 +117,7 @@ impl Scope<'_> {
     /// Refuses a backup whose held log is not whole.
     pub(super) fn check_held_log(&self) -> Result<(), PlanError> {
         let Some((own, found, backup)) = self.recorded() else { return Ok(()) };
-        let lost = backup.log_objects().find(|object| !matches!(found.held.log.get(object), Some(Some(_))));
+        let lost = found.log_of(backup).find(|object| !matches!(found.held.log.get(object), Some(Some(_))));
         lost.map_or(Ok(()), |(life, seq)| Err(self.unreadable(&own.at, Name::Log(own.at.incarnation, life, seq))))
     }
 
@@ -129,7 +129,7 @@ impl Scope<'_> {
     /// Whether the log ends at `reached` only because what followed the backup was trimmed.
     pub(super) fn ends_with_backup(&self, pieces: &[Step], reached: u64) -> bool {
         self.recorded().is_some_and(|(_, found, backup)| {
-            let is_trimmed = found.newest().is_some_and(|newest| backup.time_ms < newest.floor_ms());
+            let is_trimmed = found.remains.is_some() || found.newest().is_some_and(|newest| backup.time_ms < newest.floor_ms());
             is_trimmed && pieces.iter().all(|piece| piece.from <= reached || piece.run.first_hlc.millis() > backup.time_ms)
         })
     }

@@ -94,8 +94,10 @@ async fn read_incarnation<'a>(
     let backup = target.backup_in(found).cloned();
     let mut read = join_all(pasts.iter().map(|past| read_until_base(source, found, past, target, options))).await;
     // A cut before the first kept checkpoint was planned from a backup, and nothing tells from which.
-    let is_trimmed =
-        |part: &Part| part.limit.last < u64::MAX && found.newest().is_some_and(|newest| newest.first_checkpoint(part.stretch.shard) > 0);
+    let is_trimmed = |part: &Part| {
+        part.limit.last < u64::MAX
+            && (found.remains.is_some() || found.newest().is_some_and(|newest| newest.first_checkpoint(part.stretch.shard) > 0))
+    };
     let lacks_base =
         read.iter().flatten().any(|(part, read)| read.kept.values().all(|kept| Some(kept.at) != read.base) && is_trimmed(part));
     if lacks_base && backup.is_none() && found.backups().iter().any(|backup| backup.unread().is_some()) {
@@ -104,7 +106,8 @@ async fn read_incarnation<'a>(
     }
     let oldest = read.iter().filter_map(|past| past.last());
     let unfinished = oldest.filter(|(part, read)| read.base.is_none() && part.stretch.origin.is_some()).map(|(part, _)| *part).collect();
-    let mut held_log: BTreeSet<(LifeId, u64)> = backup.iter().flat_map(Backup::log_objects).collect();
+    let mut held_log: BTreeSet<(LifeId, u64)> = backup.iter().flat_map(|backup| found.log_of(backup)).collect();
+    held_log.extend(found.origin_log().take_while(|_| lacks_base && backup.is_none()));
     let mut goals = Vec::new();
     for (part, Checkpoints { kept, held, base }) in read.into_iter().flatten() {
         let shard = part.stretch.shard;
@@ -112,7 +115,8 @@ async fn read_incarnation<'a>(
             let begins_here = |backup: &&Backup| {
                 backup.checkpoints.get(&shard).is_some_and(|n| *n <= held.number) && backup.time_ms >= held.at.hlc.millis()
             };
-            held_log.extend(found.backups().iter().filter(|_| backup.is_none()).filter(begins_here).flat_map(Backup::log_objects));
+            let named = found.backups().iter().filter(|_| backup.is_none()).filter(begins_here).flat_map(|backup| found.log_of(backup));
+            held_log.extend(named.filter(|(life, seq)| found.is_trimmed(*life, *seq)));
             found.held.checkpoints.insert((shard, held.number), Some(held));
         }
         let later = kept.values().map(|document| document.at).filter(|at| !part.limit.admits(*at) && part.stretch.has_checkpoint_at(*at));
@@ -135,6 +139,9 @@ async fn read_incarnation<'a>(
         }
     }
     found.held.log = source.held_log(held_log).await;
+    if backup.is_some() && found.remains.is_some() {
+        return unfinished;
+    }
     let end = backup.map_or(End::Expected(end_ms), |backup| {
         let is_trimmed = found.newest().is_some_and(|newest| backup.time_ms < newest.floor_ms());
         let complete_ms = backup.recorded_ms.max(backup.time_ms) + BACKUP_MARGIN_MS;

@@ -93,6 +93,13 @@ impl Review {
     }
 }
 
+/// A review within another task: what must be kept, and the obstacles.
+pub(super) async fn review(source: Source, subject: Subject) -> (Retention, Vec<String>) {
+    let obstacles = Obstacles::default();
+    let kept = Reviewer { source, subject, bases: BTreeMap::new(), obstacles: obstacles.clone() }.run().await;
+    (kept, obstacles.sentences())
+}
+
 /// The log of one life.
 struct Life {
     /// The first object to keep.

@@ -21,7 +21,7 @@ impl Plans<'_> {
     pub(super) async fn incarnations(&mut self) -> Vec<Restorable> {
         let lineage = self.lineage;
         let mut known: BTreeSet<IncarnationId> = lineage.owner.iter().flat_map(|owner| &owner.incarnations).map(|one| one.id).collect();
-        known.retain(|incarnation| lineage.incarnations.contains_key(&lineage.at(*incarnation)));
+        known.retain(|incarnation| lineage.incarnations.get(&lineage.at(*incarnation)).is_some_and(|found| !found.is_expired()));
         let mut incarnations = Vec::new();
         for incarnation in known {
             let plan = self.plan(incarnation, &Target::Latest).await;

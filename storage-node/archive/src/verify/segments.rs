@@ -51,7 +51,7 @@ impl Rows {
 /// The index behind which all of a shard's log is kept. An earlier entry may attach a segment that an entry detached which is gone.
 /// `oldest` is the index of the oldest checkpoint that is kept.
 pub(super) fn kept_after(found: &IncarnationSurvey, shard: ShardId, oldest: Option<u64>) -> u64 {
-    if found.newest().is_some_and(|newest| newest.has_ended(shard, newest.floor_ms())) {
+    if found.is_expired() || found.newest().is_some_and(|newest| newest.has_ended(shard, newest.floor_ms())) {
         return u64::MAX;
     }
     let is_trimmed = found.newest().and_then(|newest| newest.retention.as_ref()).is_some_and(|kept| kept.checkpoints.contains_key(&shard));

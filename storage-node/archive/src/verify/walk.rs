@@ -9,7 +9,7 @@ use super::{
 use crate::{
     Entry,
     format::{
-        documents::{Backup, CheckpointDocument, Retention},
+        documents::{Backup, CheckpointDocument},
         layout::{LifeId, Name},
         log_object::{self, Footer, LogPlace},
         segment,
@@ -88,7 +88,7 @@ impl<'a> Walk<'a> {
         for shard in &newest.shards {
             self.walk_checkpoints(shard.shard).await;
         }
-        let held = newest.retention.as_ref().map(Retention::backup_log).unwrap_or_default();
+        let held = found.all_held_log();
         for (life, seq) in held.objects() {
             self.check_log(LogPlace { incarnation, life, seq }, None).await;
         }

@@ -1,6 +1,6 @@
 //! `cluster/<n>.json`: what a cluster is. Each is first agreed as an entry of shard 0; the first one makes its incarnation exist.
 
-use super::{Backup, Document, ParentReference};
+use super::{Backup, Document, ParentReference, Remains};
 use crate::{Cut, format::layout::LifeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +56,9 @@ pub struct Retention {
     /// Shards of which nothing is kept: their tables ended before the floor, and are in no backup. They are listed until a sweep has removed them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub gone: BTreeSet<ShardId>,
+    /// What is kept of earlier incarnations of the path, from [`FeatureLevel::EARLIER_INCARNATIONS`] on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub earlier: BTreeMap<IncarnationId, Remains>,
 }
 
 impl Retention {

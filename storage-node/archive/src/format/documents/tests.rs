@@ -114,7 +114,7 @@ fn the_fixture_of_a_trimmed_archive_with_a_backup_opens() {
         log: [(life, 70)].into(),
         first_document: Some(2),
         backups,
-        gone: Default::default(),
+        ..Retention::default()
     };
     let fixture = include_bytes!("../../../testdata/format/v1/cluster_trimmed.json");
     check(&ClusterDocument { retention: Some(kept), ..cluster() }, fixture, fixture);

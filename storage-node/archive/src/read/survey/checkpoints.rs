@@ -3,7 +3,10 @@
 use super::{IncarnationSurvey, Source};
 use crate::{
     Cut,
-    format::{documents::CheckpointDocument, layout::Name},
+    format::{
+        documents::CheckpointDocument,
+        layout::{NUMBER_MAX, Name},
+    },
     read::{lineage::Stretch, search::EndSearch},
     store::Request,
     task::Object,
@@ -29,6 +32,10 @@ impl Limit {
 impl Source {
     /// The first checkpoint of a shard that retention keeps.
     pub(crate) async fn first_checkpoint(&self, found: &IncarnationSurvey, shard: ShardId) -> u64 {
+        if found.has_expired(shard) {
+            // Behind all that it has, and with room for a search.
+            return NUMBER_MAX / 2;
+        }
         if !found.is_newest_lost {
             return found.newest().map_or(0, |newest| newest.first_checkpoint(shard));
         }

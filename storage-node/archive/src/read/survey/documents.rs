@@ -36,6 +36,7 @@ pub(crate) async fn read_lineage(client: &Client, place: Place, layout: Layout) 
         }
         wanted.retain(|id| !seen.contains(id));
     }
+    survey.apply_remains();
     survey.damaged = client.damaged();
     survey
 }
@@ -53,7 +54,10 @@ impl Survey {
 
     /// Reads the documents of a parent that lies elsewhere.
     pub(crate) async fn read_parent(&mut self, client: &Client, parent: ParentReference) {
-        let documents = Source::new(client, parent.clone()).documents(1).await;
+        let source = Source::new(client, parent.clone());
+        let mut documents = source.documents(1).await;
+        let remains = if self.is_here(&parent) { self.remains().remove(&parent.incarnation) } else { source.remains().await };
+        remains.into_iter().for_each(|remains| documents.0.apply(remains));
         self.add(parent, documents);
         self.damaged = client.damaged();
     }
@@ -141,7 +145,7 @@ impl Source {
 
     /// The lives that may hold entries from `start_ms` on. Reads documents backwards, until one is older than that, or down to `oldest`.
     pub(crate) async fn lives_since(&self, found: &IncarnationSurvey, oldest: u64, start_ms: u64) -> BTreeSet<LifeId> {
-        let Some(newest) = found.newest() else { return BTreeSet::new() };
+        let Some(newest) = found.newest().filter(|_| !found.is_expired()) else { return BTreeSet::new() };
         let (mut lives, mut end, mut is_complete) = (newest.life_ids(), newest.number, !found.is_newest_lost);
         let (before_ms, mut is_old) = (start_ms.saturating_sub(LIVES_MARGIN_MS), BTreeMap::new());
         while end > oldest {

@@ -21,9 +21,11 @@ pub struct Held {
 }
 
 impl IncarnationSurvey {
-    /// The checkpoints of a shard before `first` that backups hold, ascending.
+    /// The checkpoints of a shard before `first` that backups and origins hold, ascending.
     pub(crate) fn held_numbers(&self, shard: ShardId, first: u64) -> Vec<u64> {
-        let numbers: BTreeSet<u64> = self.backups().iter().filter_map(|backup| backup.checkpoints.get(&shard).copied()).collect();
+        let mut numbers: BTreeSet<u64> = self.backups().iter().filter_map(|backup| backup.checkpoints.get(&shard).copied()).collect();
+        let origins = self.remains.iter().flat_map(|remains| remains.origins.checkpoints.range((shard, 0)..(shard, first)));
+        numbers.extend(origins.map(|(_, number)| *number));
         numbers.range(..first).copied().collect()
     }
 }

@@ -4,10 +4,7 @@
 use super::{IncarnationSurvey, LifeSurvey, LogCursor, Source, Survey, read_lineage};
 use crate::{
     Call, Place, TaskEvent,
-    format::{
-        documents::{Backup, ParentReference},
-        layout::Layout,
-    },
+    format::{documents::ParentReference, layout::Layout},
     limits::FOOTER_GUESS_BYTES,
     store::{ObjectError, Range},
     task::{Client, Object, Task},
@@ -80,7 +77,7 @@ async fn read_incarnation(source: &Source, found: &mut IncarnationSurvey) {
             }
         }
     }
-    let held: BTreeSet<_> = found.backups().iter().flat_map(Backup::log_objects).collect();
+    let held: BTreeSet<_> = found.backups().iter().flat_map(|backup| found.log_of(backup)).chain(found.origin_log()).collect();
     found.held.log = source.held_log(held).await;
     let lives = source.lives_since(found, oldest, 0).await;
     for life in lives {
