@@ -575,6 +575,10 @@ pub struct Archive {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = is_days("spec.archive.retention"))]
     pub retention: Option<Period>,
+    /// Whether `retention` also deletes what was archived under this path before the cluster's last restore, including the backups of that
+    /// time whose KVBackups were deleted. It takes effect from feature level 8 on. Default: false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub trim_earlier_incarnations: bool,
     /// What a node does when its unarchived log reaches `localLogBound`. With `KeepThenRefuseWrites`, the node rejects writes until uploads
     /// work again. With `KeepThenDrop`, the node drops the oldest unarchived entries, which leaves a gap in the archive. Default:
     /// KeepThenRefuseWrites.

@@ -279,7 +279,8 @@ impl ProcessCluster {
 
     /// Nobody will restore a moment before this one any more, in milliseconds since the Unix epoch.
     pub async fn trim_archive(&self, before_millis: u64) -> Result<(), String> {
-        self.order_path_holder(OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0 }).await
+        self.order_path_holder(OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0, earlier_except: None })
+            .await
     }
 
     /// Gives an order to the leader of the first shard; an error unless it is done.

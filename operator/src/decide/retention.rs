@@ -7,6 +7,8 @@ mod report;
 
 pub(super) use report::cleanup_status;
 
+mod earlier;
+
 use super::orders;
 use crate::{
     decision::Act,
@@ -85,7 +87,12 @@ fn trim(seen: &Observation, archive: &ArchiveReport, unrecorded: &[&KVBackup]) -
     let retention_millis = retention_millis(seen)?;
     // Even a floor before its moment could take away the checkpoint that a restore reads, if the shard is idle. This order also ends a review.
     if is_paused(seen) {
-        return Some(OrderKind::TrimArchive { before_millis: archive.floor_millis, keep: BTreeMap::new(), retention_millis });
+        return Some(OrderKind::TrimArchive {
+            before_millis: archive.floor_millis,
+            keep: BTreeMap::new(),
+            retention_millis,
+            earlier_except: None,
+        });
     }
     let backups = || unrecorded.iter().copied();
     let held = backups().filter_map(began).chain(readers(seen).filter_map(|restore| needed_since(restore, archive)));
@@ -100,10 +107,10 @@ fn trim(seen: &Observation, archive: &ArchiveReport, unrecorded: &[&KVBackup]) -
         let first = keep.entry(shard).or_insert(number);
         *first = number.min(*first);
     }
-    Some(OrderKind::TrimArchive { before_millis, keep, retention_millis })
+    Some(OrderKind::TrimArchive { before_millis, keep, retention_millis, earlier_except: earlier::spared(seen, archive) })
 }
 
-/// Whether a backup lies in the archive of the cluster's present life; those of earlier lives lie where nothing is removed.
+/// Whether a backup lies in the archive of the cluster's present life.
 fn is_of_life(backup: &KVBackup, seen: &Observation, life: &Life) -> bool {
     let incarnation = backup.status.as_ref().and_then(|status| status.incarnation.as_ref());
     let is_here = incarnation.is_none_or(|incarnation| *incarnation == life.incarnation.to_string());

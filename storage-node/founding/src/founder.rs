@@ -148,7 +148,7 @@ impl Founder {
         let (retention_millis, archive) = (self.settings.retention_ms?, report.archive.as_ref()?);
         let before_millis = now_ms.saturating_sub(retention_millis);
         let is_due = archive.claim == ClaimState::Taken && before_millis > archive.floor_millis;
-        is_due.then(|| OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis })
+        is_due.then(|| OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis, earlier_except: None })
     }
 
     fn claim(&self, report: &Report) -> Option<OrderKind> {

@@ -134,6 +134,10 @@ pub enum OrderKind {
         keep: BTreeMap<ShardId, u64>,
         /// Nothing younger than this is removed, by the node's own clock, in milliseconds. The archive is trimmed eight times in it.
         retention_millis: u64,
+        /// If given, the earlier incarnations of the path are trimmed too, except these, and reports list their backups. From feature level 8 on,
+        /// and only while no replica lacks files.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        earlier_except: Option<BTreeSet<IncarnationId>>,
     },
     /// Record a complete backup in the bucket, and keep what it needs however far the archive is trimmed. For the leader of the first shard; done
     /// when its report names the backup.

@@ -120,7 +120,12 @@ fn orders() -> Vec<(&'static str, OrderKind)> {
         ("checkpoint", OrderKind::Checkpoint { shard, not_before_millis: 1_700_000_000_000 }),
         (
             "trim",
-            OrderKind::TrimArchive { before_millis: 1_700_000_000_000, keep: BTreeMap::from([(shard, 3)]), retention_millis: 604_800_000 },
+            OrderKind::TrimArchive {
+                before_millis: 1_700_000_000_000,
+                keep: BTreeMap::from([(shard, 3)]),
+                retention_millis: 604_800_000,
+                earlier_except: None,
+            },
         ),
         ("compare", OrderKind::Compare { shard, comparison: 7 }),
     ]

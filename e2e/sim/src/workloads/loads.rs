@@ -147,7 +147,7 @@ impl Loads {
         let Membership { cluster: name, incarnation } = membership?;
         let before_millis = EPOCH_MILLIS + (cx.now() / MILLI).saturating_sub(retention_ms);
         cluster.archive.floor_ms = cluster.archive.floor_ms.max(before_millis);
-        let order = OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0 };
+        let order = OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0, earlier_except: None };
         cluster.nodes[node]
             .arrive(cx, Event::Order { order: Box::new(Order { epoch, cluster: name, incarnation, store, order }), ticket: u64::MAX });
         Some(())

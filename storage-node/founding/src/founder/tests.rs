@@ -229,6 +229,6 @@ fn the_archive_is_trimmed_only_by_a_retention() {
     start(&mut disk, &(Role::Archived, nothing()), 0, 99);
     let (kept, trimmed) = (founder(&disk, Settings::default()), founder(&disk, SETTINGS));
     let report = Process { disk: &mut disk, restore: None }.report();
-    let order = OrderKind::TrimArchive { before_millis: 40_000, keep: BTreeMap::new(), retention_millis: 60_000 };
+    let order = OrderKind::TrimArchive { before_millis: 40_000, keep: BTreeMap::new(), retention_millis: 60_000, earlier_except: None };
     assert_eq!([kept.trim(100_000, &report), trimmed.trim(50_000, &report), trimmed.trim(100_000, &report)], [None, None, Some(order)]);
 }

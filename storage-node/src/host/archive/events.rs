@@ -90,7 +90,9 @@ impl Archiver {
             OrderKind::Checkpoint { shard, not_before_millis } => self.order_checkpoint(cx, shard, not_before_millis),
             OrderKind::RecordBackup { backup, checkpoints } => self.order_record(cx, backup, checkpoints),
             OrderKind::ReleaseBackup { backup, grace_millis } => self.order_release(cx, backup, grace_millis),
-            OrderKind::TrimArchive { before_millis, keep, retention_millis } => self.order_trim(cx, before_millis, keep, retention_millis),
+            OrderKind::TrimArchive { before_millis, keep, retention_millis, earlier_except } => {
+                self.order_trim(cx, before_millis, keep, retention_millis, earlier_except)
+            }
             _ => unreachable!("control passes on no other order"),
         }
     }

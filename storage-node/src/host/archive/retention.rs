@@ -9,18 +9,22 @@
 
 mod backups;
 mod obstacles;
+mod earlier;
 
 use super::{Archiver, context::ArchiveContext, object_calls::Requester};
 use crate::host::event::refused;
 use backups::BackupOrders;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use strata_archive::{
     TaskEvent,
-    format::documents::{ClusterDocument, Retention},
-    retention::{Horizon, Review, Subject, Sweep},
+    format::documents::{ClusterDocument, ParentReference, Retention},
+    retention::{EarlierTrim, Horizon, Review, Subject, Sweep},
     store::ObjectError,
 };
-use strata_base::ShardId;
+use strata_base::{IncarnationId, ShardId};
 use strata_node_api::{Answer, OrderKind, RefusalClass};
 
 /// How far a node is with what is not needed any more.
@@ -39,6 +43,7 @@ pub(crate) struct Retaining {
     /// The number of the last cluster document for whose agreement the log was flushed.
     flushed: Option<u64>,
     backups: BackupOrders,
+    earlier: earlier::Earlier,
     work: Option<(u64, Work)>,
     /// What a review found; the next cluster document says it.
     found: Option<Retention>,
@@ -59,6 +64,7 @@ pub(crate) struct Retaining {
 enum Work {
     Review(Box<Review>),
     Sweep(Box<Sweep>, Retention),
+    Earlier(Box<EarlierTrim>),
 }
 
 impl Work {
@@ -66,6 +72,7 @@ impl Work {
         match self {
             Work::Review(review) => review.problem(),
             Work::Sweep(sweep, _) => sweep.problem(),
+            Work::Earlier(trim) => trim.problem(),
         }
     }
 }
@@ -73,10 +80,47 @@ impl Work {
 impl Retaining {
     /// What the next cluster document says is kept, after one that says `last`.
     pub(super) fn next(&self, last: Option<&Retention>) -> Option<Retention> {
-        let kept = self.backups.apply(last.cloned().unwrap_or_default());
+        let kept = self.earlier.apply(self.backups.apply(last.cloned().unwrap_or_default()));
         let found = self.found.as_ref().filter(|_| self.reviewed_ms == kept.floor_ms);
         let next = found.and_then(|found| kept.after_review(found)).unwrap_or(kept);
         (last.is_some() || next != Retention::default()).then_some(next)
+    }
+
+    /// The work that is due under a published document, if any.
+    fn begin(&mut self, at: ParentReference, document: &ClusterDocument, is_splitting: bool, unix_ms: u64) -> Option<Work> {
+        let ParentReference { place, path: layout, incarnation } = at.clone();
+        let floor_ms = document.floor_ms();
+        let work = match &document.retention {
+            Some(kept) if document.has_backups_to_move() => {
+                if self.next(Some(kept)) != document.retention {
+                    return None;
+                }
+                (self.found, self.reviewed_ms) = (None, floor_ms);
+                Work::Review(Box::new(Review::moving_backups(place, layout, document)))
+            }
+            Some(kept) if self.swept.as_ref() != Some(kept) => {
+                let sweep = Sweep::new(place, layout, incarnation, kept);
+                Work::Sweep(Box::new(sweep.after(self.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())
+            }
+            // A review keeps the past of only those children that the document names.
+            _ if is_splitting => return None,
+            _ if self.wanted_ms > floor_ms + self.step_ms && self.next(document.retention.as_ref()) == document.retention => {
+                (self.found, self.reviewed_ms) = (None, floor_ms);
+                let mut document = document.clone();
+                if let Some(swept) = document.retention.as_mut().filter(|_| self.failure.is_none()) {
+                    swept.gone.clear();
+                }
+                Work::Review(Box::new(Review::new(Subject {
+                    place,
+                    layout,
+                    document,
+                    floor_ms: self.wanted_ms,
+                    pinned: self.pinned.clone(),
+                })))
+            }
+            _ => return self.begin_earlier(at, document, unix_ms),
+        };
+        Some(work)
     }
 
     /// How many objects this process removed.
@@ -93,6 +137,7 @@ impl Archiver {
         before_ms: u64,
         keep: BTreeMap<ShardId, u64>,
         retention_ms: u64,
+        earlier_except: Option<BTreeSet<IncarnationId>>,
     ) -> Answer {
         if cx.shards.first_shard_led().is_none() {
             return refused(RefusalClass::NotLeader, "this node does not lead the first shard");
@@ -101,6 +146,7 @@ impl Archiver {
         let before_ms = before_ms.min(cx.env.now_ms.saturating_sub(retention_ms));
         let Some(open) = self.open() else { return refused(RefusalClass::NotReady, "no archive is open: order it first") };
         let retaining = &mut open.retaining;
+        retaining.order_earlier(earlier_except);
         if retaining.pinned != keep || before_ms < retaining.wanted_ms {
             // What was found out knows nothing of the newest backup, or of a restore that has begun.
             retaining.found = None;
@@ -134,47 +180,16 @@ impl Archiver {
                 return;
             }
             open.retaining.horizon = Horizon::of(&document);
-            open.retaining.backups.settle(&document);
+            open.retaining.backups.settle(&document, &open.retaining.earlier);
             open.retaining.published = Some(document.clone());
         }
         if let Some((attempt, _)) = open.retaining.work {
             return self.step_retention(cx, attempt, TaskEvent::Tick);
         }
-        let retaining = &mut open.retaining;
-        let (place, layout, incarnation) = (self.settings.place.clone(), self.settings.layout.clone(), document.incarnation);
-        let floor_ms = document.floor_ms();
-        let work = match &document.retention {
-            Some(kept) if document.has_backups_to_move() => {
-                if retaining.next(Some(kept)) != document.retention {
-                    return;
-                }
-                (retaining.found, retaining.reviewed_ms) = (None, floor_ms);
-                Work::Review(Box::new(Review::moving_backups(place, layout, &document)))
-            }
-            Some(kept) if retaining.swept.as_ref() != Some(kept) => {
-                let sweep = Sweep::new(place, layout, incarnation, kept);
-                Work::Sweep(Box::new(sweep.after(retaining.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())
-            }
-            // A review keeps the past of only those children that the document names.
-            _ if cx.node.routes.catalog().ordered_split().is_some() => return,
-            _ if retaining.wanted_ms > floor_ms + retaining.step_ms
-                && retaining.next(document.retention.as_ref()) == document.retention =>
-            {
-                (retaining.found, retaining.reviewed_ms) = (None, floor_ms);
-                let mut document = ClusterDocument::clone(&document);
-                if let Some(swept) = document.retention.as_mut().filter(|_| retaining.failure.is_none()) {
-                    swept.gone.clear();
-                }
-                Work::Review(Box::new(Review::new(Subject {
-                    place,
-                    layout,
-                    document,
-                    floor_ms: retaining.wanted_ms,
-                    pinned: retaining.pinned.clone(),
-                })))
-            }
-            _ => return,
-        };
+        let at =
+            ParentReference { place: self.settings.place.clone(), path: self.settings.layout.clone(), incarnation: document.incarnation };
+        let is_splitting = cx.node.routes.catalog().ordered_split().is_some();
+        let Some(work) = open.retaining.begin(at, &document, is_splitting, cx.env.now_ms) else { return };
         let attempt = self.next_attempt();
         if let Some(open) = &mut self.open {
             open.retaining.work = Some((attempt, work));
@@ -206,6 +221,15 @@ impl Archiver {
                         retaining.cleared = Some(kept.clone());
                     }
                     (retaining.swept, retaining.work) = (Some(kept.clone()), None);
+                }
+                calls
+            }
+            Work::Earlier(trim) => {
+                let calls = trim.step(now_ms, event);
+                if let Some(outcome) = trim.finished() {
+                    retaining.removed += outcome.removed;
+                    retaining.earlier.finish(outcome);
+                    retaining.work = None;
                 }
                 calls
             }

@@ -7,9 +7,9 @@ use crate::{
     runtime::Context,
     time::{EPOCH_MILLIS, MILLI},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_base::ShardId;
-use strata_node_api::OrderKind;
+use strata_node_api::{OrderKind, SourceNeed};
 
 /// The least time between two backups, in milliseconds.
 const PERIOD_MILLIS: u64 = 1_500;
@@ -41,7 +41,13 @@ impl Retention {
             let before_millis = EPOCH_MILLIS + (cx.now() / MILLI).saturating_sub(retention_ms);
             let before_millis = before_millis.min(needed_ms);
             cluster.archive.floor_ms = cluster.archive.floor_ms.max(before_millis);
-            orders.give(cx, cluster, leader, OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0 });
+            let earlier_except = trims_earlier(cx, cluster).then(BTreeSet::new);
+            orders.give(
+                cx,
+                cluster,
+                leader,
+                OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0, earlier_except },
+            );
             self.step_backups(cx, cluster, orders, leader);
         }
     }
@@ -74,4 +80,17 @@ impl Retention {
         }
         (earliest_ms <= time_ms).then_some((time_ms, checkpoints))
     }
+}
+
+/// Half of the retentions apply to earlier incarnations too, while no replica lacks files. Not with cold values: a simulated checkpoint has
+/// no file that names its segments.
+fn trims_earlier(cx: &Context, cluster: &Cluster) -> bool {
+    if cx.era == 0 || cx.options.cold_after_millis.is_some() || !matches!(cx.options.retention_millis, Some(1_000 | 2_000 | 8_000)) {
+        return false;
+    }
+    let reports = cluster.reports();
+    let replicas = Vec::from_iter(reports.iter().flat_map(|report| &report.shards));
+    reports.len() == cluster.nodes.len()
+        && replicas.len() >= cluster.shards.len() * cx.options.replicas
+        && !replicas.iter().any(|replica| matches!(replica.needs_source, Some(SourceNeed::Files { .. })))
 }

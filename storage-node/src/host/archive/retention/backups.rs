@@ -1,6 +1,6 @@
 //! The orders that record and release backups. They change the next cluster document, and are forgotten with the lead.
 
-use super::Retaining;
+use super::{Retaining, earlier::Earlier};
 use crate::host::{
     archive::{Archiver, context::ArchiveContext},
     event::refused,
@@ -39,9 +39,14 @@ impl Release {
 }
 
 impl BackupOrders {
+    /// The backups whose release is due, by moment and name.
+    pub(super) fn released(&self) -> impl Iterator<Item = &(u64, String)> {
+        self.releases.iter().filter(|(_, release)| release.is_due).map(|(id, _)| id)
+    }
+
     /// What is kept once these orders are obeyed.
     pub(super) fn apply(&self, mut kept: Retention) -> Retention {
-        for ((time_ms, name), _) in self.releases.iter().filter(|(_, release)| release.is_due) {
+        for (time_ms, name) in self.released() {
             kept.backups.retain(|backup| backup.id() != (*time_ms, name));
         }
         for backup in &self.records {
@@ -52,9 +57,9 @@ impl BackupOrders {
     }
 
     /// Forgets the orders that a published document has obeyed, or made impossible.
-    pub(super) fn settle(&mut self, document: &ClusterDocument) {
+    pub(super) fn settle(&mut self, document: &ClusterDocument, earlier: &Earlier) {
         self.records.retain(|backup| !is_recorded(document, backup.id()) && backup.time_ms >= document.floor_ms());
-        self.releases.retain(|(time_ms, name), _| is_recorded(document, (*time_ms, name)));
+        self.releases.retain(|(time_ms, name), _| is_recorded(document, (*time_ms, name)) || earlier.has_backup((*time_ms, name)));
     }
 }
 
@@ -70,7 +75,11 @@ impl Retaining {
             time_millis: backup.time_ms,
             namespace_uid: backup.namespace_uid.clone(),
         };
-        self.published.iter().flat_map(|document| document.backups()).map(reported).collect()
+        // The release of an earlier incarnation's backup may wait for that of another, and must not take its turn among the orders.
+        let is_kept =
+            |backup: &&Backup| self.backups.releases.get(&(backup.time_ms, backup.name.clone())).is_none_or(|release| !release.is_due);
+        let earlier = self.earlier.outcome.backups.iter().filter(is_kept);
+        self.published.iter().flat_map(|document| document.backups()).chain(earlier).map(reported).collect()
     }
 }
 
@@ -99,8 +108,9 @@ impl Archiver {
 
     pub(crate) fn order_release<T>(&mut self, cx: &mut ArchiveContext<'_, T>, backup: RecordedBackup, grace_ms: u64) -> Answer {
         let now_ms = cx.env.now.monotonic_ms;
+        let is_earlier = self.open.as_ref().is_some_and(|open| open.retaining.earlier.has_backup((backup.time_millis, &backup.name)));
         self.with_backups(cx, |orders, document| {
-            if !is_recorded(document, (backup.time_millis, &backup.name)) {
+            if !is_earlier && !is_recorded(document, (backup.time_millis, &backup.name)) {
                 return Answer::Done;
             }
             let first = Release { since_ms: now_ms, last_ms: now_ms, is_due: false };
