@@ -63,6 +63,8 @@ impl FeatureLevel {
     pub const BACKUP_OBJECTS: FeatureLevel = FeatureLevel(8);
     /// A cluster document says what is kept of the earlier incarnations of its path.
     pub const EARLIER_INCARNATIONS: FeatureLevel = FeatureLevel(8);
+    /// A cluster document may leave ended tables to an earlier one.
+    pub const ENDED_TABLES: FeatureLevel = FeatureLevel(8);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

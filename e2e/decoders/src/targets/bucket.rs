@@ -91,6 +91,7 @@ pub(super) const CLUSTERS: Target = Target {
         "storage-node/archive/src/format/documents/cluster.rs",
         "storage-node/archive/src/format/documents/backup.rs",
         "storage-node/archive/src/format/documents/remains.rs",
+        "storage-node/archive/src/format/documents/ended.rs",
     ],
     play: document::<ClusterDocument>,
     samples: || vec![("restored", cluster().encode().to_vec()), ("with_backup", with_backup().encode().to_vec())],

@@ -18,6 +18,7 @@ mod beat;
 mod checkpoint;
 mod child;
 mod cluster;
+mod ended;
 mod owner;
 mod remains;
 mod seal;

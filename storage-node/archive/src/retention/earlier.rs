@@ -251,7 +251,7 @@ fn described(found: &IncarnationSurvey) -> Result<&ClusterDocument, String> {
     let is_empty = found.remains.as_ref().is_some_and(|remains| remains.is_expired() && remains.backups.is_empty());
     let moments: BTreeSet<u64> = found.backups().iter().map(|backup| backup.time_ms).collect();
     let has_all_backups = found.remains.iter().all(|remains| remains.backups.keys().eq(&moments));
-    let newest = found.newest().filter(|_| is_empty || (has_all_backups && !found.is_newest_lost));
+    let newest = found.newest().filter(|newest| is_empty || (has_all_backups && !found.is_newest_lost && newest.ended_tables().is_none()));
     newest.ok_or_else(|| "a document that says what it keeps cannot be read; strata-node verify-bucket names it".to_owned())
 }
 

@@ -44,7 +44,7 @@ pub struct Subject {
 /// Finds out what must be kept.
 #[derive(Debug)]
 pub struct Review {
-    task: Task<Retention>,
+    task: Task<(Retention, Option<ClusterDocument>)>,
     obstacles: Obstacles,
 }
 
@@ -67,7 +67,7 @@ impl Review {
         let task = Task::new(|client| async move {
             let whole = kept.backups.iter_mut().filter(|backup| backup.is_movable()).collect();
             Source::new(&client, at).write_records(whole, kept.floor_ms).await;
-            kept
+            (kept, None)
         });
         Review { task, obstacles: Obstacles::default() }
     }
@@ -84,7 +84,12 @@ impl Review {
 
     /// What must be kept, once all is read.
     pub fn finished(&self) -> Option<Retention> {
-        self.task.finished().cloned()
+        self.task.finished().map(|(kept, _)| kept.clone())
+    }
+
+    /// The reviewed document with all its ended tables. The one that agrees on the result must [include](ClusterDocument::include_ended) them.
+    pub fn reviewed(&self) -> Option<ClusterDocument> {
+        self.task.finished()?.1.clone()
     }
 
     /// Takes one event at `now_ms`, in milliseconds of a clock that never falls back, and returns what to ask.
@@ -96,7 +101,7 @@ impl Review {
 /// A review within another task: what must be kept, and the obstacles.
 pub(super) async fn review(source: Source, subject: Subject) -> (Retention, Vec<String>) {
     let obstacles = Obstacles::default();
-    let kept = Reviewer { source, subject, bases: BTreeMap::new(), obstacles: obstacles.clone() }.run().await;
+    let (kept, _) = Reviewer { source, subject, bases: BTreeMap::new(), obstacles: obstacles.clone() }.run().await;
     (kept, obstacles.sentences())
 }
 
@@ -129,12 +134,18 @@ struct Reviewer {
 }
 
 impl Reviewer {
-    async fn run(mut self) -> Retention {
+    async fn run(mut self) -> (Retention, Option<ClusterDocument>) {
+        self.source.read_ended(&mut self.subject.document).await;
+        let unknown = self.subject.document.ended_tables();
+        if let Some(ended) = unknown {
+            let key = self.source.key(Name::Cluster(self.source.at.incarnation, ended.document));
+            self.obstacles.note(format!("{key} is missing or damaged, so the replaced tables that it describes stay: put it back"));
+        }
         // What cannot be read today stays as it was agreed before.
         let mut kept = Retention { floor_ms: self.subject.floor_ms, ..self.subject.document.retention.clone().unwrap_or_default() };
         self.source.read_records(&mut kept.backups).await;
         let before = kept.backups.clone();
-        if self.obstacles.note_unread(&self.source, &before).is_none() {
+        if self.obstacles.note_unread(&self.source, &before).is_none() && unknown.is_none_or(|ended| ended.until_ms <= kept.floor_ms) {
             self.trim(&mut kept).await;
         }
         let mut changed = Vec::new();
@@ -146,7 +157,7 @@ impl Reviewer {
             }
         }
         self.source.write_records(changed, self.subject.document.floor_ms()).await;
-        kept
+        (kept, Some(self.subject.document))
     }
 
     async fn trim(&mut self, kept: &mut Retention) {

@@ -49,6 +49,8 @@ pub(crate) struct Retaining {
     found: Option<Retention>,
     /// The floor of the document that was reviewed. After another review's result, this one's could name objects that are gone.
     reviewed_ms: u64,
+    /// That document, with the ended tables that it leaves out.
+    reviewed: Option<ClusterDocument>,
     /// What was swept by last.
     swept: Option<Retention>,
     /// What the last sweep that came to its end was by. The next one starts there. A new leader has none, and so finds what others missed.
@@ -84,6 +86,15 @@ impl Retaining {
         let found = self.found.as_ref().filter(|_| self.reviewed_ms == kept.floor_ms);
         let next = found.and_then(|found| kept.after_review(found)).unwrap_or(kept);
         (last.is_some() || next != Retention::default()).then_some(next)
+    }
+
+    /// Ended tables leave the document while nothing trims the archive, and return with the first floor, which decides on them.
+    pub(super) fn describe_ended(&self, last: &ClusterDocument, next: &mut ClusterDocument) {
+        if let Some(reviewed) = self.reviewed.as_ref().filter(|_| next.floor_ms() > last.floor_ms()) {
+            next.include_ended(reviewed);
+        } else if self.wanted_ms == 0 && self.published.as_ref().is_some_and(|published| published.number == last.number) {
+            next.omit_ended(last);
+        }
     }
 
     /// The work that is due under a published document, if any.
@@ -208,6 +219,7 @@ impl Archiver {
                 if let Some(found) = review.finished() {
                     retaining.obstacles.of_review = review.obstacles();
                     (retaining.found, retaining.work) = (Some(found), None);
+                    retaining.reviewed = review.reviewed();
                 }
                 calls
             }

@@ -75,6 +75,7 @@ mod tests {
         let fixture = include_bytes!("../../../testdata/format/v1/cluster_earlier.json");
         let document = ClusterDocument::decode(fixture).expect("it opens");
         assert_eq!(document.encode(), fixture.as_slice());
+        assert_eq!(document.ended_tables().map(|ended| (ended.document, ended.until_ms)), Some((2, 4_000)));
         let (_, remains) = document.retention.unwrap_or_default().earlier.pop_first().expect("it names one");
         assert_eq!((remains.is_expired(), remains.backups.len(), remains.origins.log_objects().count()), (false, 2, 12));
     }

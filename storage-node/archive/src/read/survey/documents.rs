@@ -123,6 +123,7 @@ impl Source {
                 if let Some(kept) = newest.retention.as_mut().filter(|_| found.is_newest_lost) {
                     self.find_moved_bases(&mut kept.backups).await;
                 }
+                self.read_ended(&mut newest).await;
                 found.clusters.insert(number, newest);
                 break;
             }
@@ -132,6 +133,19 @@ impl Source {
             }
         }
         (found, unsupported)
+    }
+
+    /// Adds the ended tables that a document leaves out. It goes on naming those that cannot be read.
+    pub(crate) async fn read_ended(&self, document: &mut ClusterDocument) {
+        let mut before = document.number;
+        while let Some(number) = document.ended_tables().map(|ended| ended.document).filter(|number| (1..before).contains(number)) {
+            let mut read = self.cluster(number).await.whole();
+            if read.is_none() {
+                read = self.cluster(number - 1).await.whole();
+            }
+            read.iter().for_each(|earlier| document.include_ended(earlier));
+            before = number;
+        }
     }
 
     async fn unsupported_level(&self, number: u64) -> Option<UnsupportedLevel> {

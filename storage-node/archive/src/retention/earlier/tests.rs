@@ -4,7 +4,7 @@ mod model;
 
 use crate::{
     format::{
-        documents::Document,
+        documents::{Document, ShardDocument},
         layout::{Layout, Name},
     },
     restore::{Options, Plan, Planner, Target},
@@ -14,7 +14,7 @@ use crate::{
 };
 use model::{DAY_MS, DECODER, Model, RETENTION_DAYS, State};
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::IncarnationId;
+use strata_base::{IncarnationId, ShardId};
 
 fn options(incarnation: IncarnationId) -> Options {
     Options { incarnation: Some(incarnation), ..Options::default() }
@@ -204,4 +204,37 @@ fn what_is_not_known_to_be_needless_stays_and_is_named() {
         assert_eq!(model.data_of(1), before, "{reason}");
         assert!(model.obstacles.concat().contains(reason), "{reason}: {:?}", model.obstacles);
     }
+}
+
+#[test]
+fn without_a_retention_the_document_does_not_grow_with_loads() {
+    let mut model = Model::new();
+    for day in 0..30 {
+        // From the third on, each replaced table had 64 shards.
+        let replaced = model.now.document.shards.last().expect("it has shards").clone();
+        let further = |ordinal| ShardDocument { shard: ShardId::derive(1, replaced.table.0, ordinal), ..replaced.clone() };
+        model.now.document.shards.extend((1..64).filter(|_| day > 2).map(further));
+        model.load();
+        let last = model.now.document.clone();
+        model.now.document.omit_ended(&last);
+        model.publish();
+        model.live_a_day(true);
+        assert!(model.now.document.shards.len() < 256 + 2 * 64, "day {day}");
+        if day == 1 {
+            model.back_up("second");
+        }
+    }
+    let (first, number) = (model.days[0].clone(), model.now.document.ended_tables().expect("it leaves some out").document);
+    let plan = || model.world.plan(Target::Time(first.ms), Options::default()).0;
+    let name = Name::Cluster(model.id(), number);
+    let whole = model.world.bucket.peek(&layout().key(name)).expect("it was published");
+    model.damage(name);
+    model.check_plan(plan().expect("two documents have its table"), &first);
+    model.damage(Name::Cluster(model.id(), number - 1));
+    assert_eq!(plan().map_err(|error| error.class()), Err("Damaged"));
+    model.world.put(name, whole);
+
+    model.trim(model.now.ms);
+    model.check();
+    assert!(model.now.document.ended_tables().is_none() && model.now.document.tables.len() == 3 && model.ratio() < 1.2);
 }

@@ -96,7 +96,7 @@ impl Model {
         }
     }
 
-    fn publish(&mut self) {
+    pub(super) fn publish(&mut self) {
         self.now.document.number += 1;
         self.now.document.forget_gone();
         self.world.put(Name::Cluster(self.id(), self.now.document.number), self.now.document.encode());
@@ -246,6 +246,7 @@ impl Model {
         let kept = last.after_review(&found).expect("no backup was recorded meanwhile");
         let mut sweep = Sweep::new(place(), layout(), self.id(), &kept);
         self.now.document.retention = Some(kept);
+        self.now.document.include_ended(&review.reviewed().expect("all is answered"));
         self.publish();
         self.serve(|event| sweep.step(0, event));
         let horizon = Horizon::of(&self.now.document);
