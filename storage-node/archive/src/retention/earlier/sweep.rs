@@ -1,7 +1,7 @@
 //! Deletes what the agreed remains of earlier incarnations do not keep.
 //!
 //! Only tablets name segments. A shard gets those of earlier incarnations at its birth and never later, so each of its *bases*, the checkpoints
-//! that its kept states begin with, names all that these states inherit. An incarnation's own segments stay until it has expired.
+//! that its kept states begin with, names all that these states inherit. Later entries attach only segments of higher numbers.
 
 use super::{EarlierOutcome, Origins, Pass, described};
 use crate::{
@@ -56,6 +56,27 @@ struct Segments {
     named: BTreeSet<Name>,
     /// Shards all of whose segments stay.
     shards: BTreeSet<ShardId>,
+    /// The highest segment number in the first kept checkpoint of each shard.
+    settled: BTreeMap<ShardId, u64>,
+}
+
+impl Segments {
+    fn add_base(&mut self, found: &IncarnationSurvey, base: &CheckpointDocument, rows: &[SegmentRow]) {
+        // The rows may be a few entries ahead of their checkpoint. After a forced recovery, the numbers of those may be used again.
+        let attached = rows.iter().filter(|row| row.detached == Hlc::ZERO || row.detached.millis() >= base.at.hlc.millis());
+        self.named.extend(attached.map(|row| row.name));
+        let newest = found.newest().filter(|newest| newest.shard(base.shard).is_some_and(|shard| shard.forks.is_empty()));
+        if newest.and_then(|newest| newest.retention.as_ref()?.checkpoints.get(&base.shard)) == Some(&base.number) {
+            let numbers = rows.iter().filter_map(|row| if let Name::Segment(_, _, number, _) = row.name { Some(number) } else { None });
+            self.settled.extend(numbers.max().map(|number| (base.shard, number)));
+        }
+    }
+
+    fn is_garbage(&self, found: &IncarnationSurvey, name: Name) -> bool {
+        let Name::Segment(_, shard, number, _) = name else { return false };
+        let is_settled = found.has_expired(shard) || self.settled.get(&shard).is_some_and(|highest| number <= *highest);
+        is_settled && !self.shards.contains(&shard) && !self.named.contains(&name)
+    }
 }
 
 impl Pass {
@@ -74,7 +95,7 @@ impl Pass {
             match Roots::read(&self.source(*id), found, None).await {
                 Ok(roots) => {
                     let has_segments = self.sweep_one(*id, found, &roots, outcome).await;
-                    tiered.extend((has_segments && found.is_expired()).then_some(*id));
+                    tiered.extend(has_segments.then_some(*id));
                 }
                 Err(why) => outcome.obstacles.push(format!("the objects of incarnation {id} stay: {why}")),
             }
@@ -83,10 +104,9 @@ impl Pass {
             return;
         }
         match self.segments(origins).await {
-            Ok(Segments { named, shards }) => {
-                let is_garbage = |name| matches!(name, Name::Segment(_, shard, ..) if !shards.contains(&shard)) && !named.contains(&name);
+            Ok(segments) => {
                 for id in tiered {
-                    outcome.removed += self.delete(id, is_garbage).await;
+                    outcome.removed += self.delete(id, |name| segments.is_garbage(earlier[&id], name)).await;
                 }
             }
             Err(why) => outcome.obstacles.push(format!("the cold values of earlier incarnations stay: {why}")),
@@ -147,15 +167,13 @@ impl Pass {
             for (shard, number) in roots.bases {
                 let base = read_base(&source, shard, number).await?;
                 if let Some(rows) = self.rows_of_base(&source, &base).await? {
-                    // The rows may be a few entries ahead of their checkpoint.
-                    let attached = rows.iter().filter(|row| row.detached == Hlc::ZERO || row.detached.millis() >= base.at.hlc.millis());
-                    segments.named.extend(attached.map(|row| row.name));
+                    segments.add_base(found, &base, &rows);
                 } else if found.clusters.get(&0).is_none_or(|first| first.feature_level().is_first()) {
                     // The first builds did not copy the rows into checkpoints.
                     segments.shards.extend(lineage::stretches(&self.lineage, at, shard).iter().map(|stretch| stretch.shard));
                 }
             }
-            let objects: Vec<(LifeId, u64)> = roots.log.objects().take_while(|_| found.is_expired()).collect();
+            let objects: Vec<(LifeId, u64)> = roots.log.objects().take_while(|_| found.remains.is_some()).collect();
             for batch in objects.chunks(SWEEP_CALLS_MAX) {
                 let reads: Vec<_> = batch.iter().map(|(life, seq)| self.rows_of_log(&source, *life, *seq)).collect();
                 for rows in join_all(reads).await {
