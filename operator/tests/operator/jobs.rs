@@ -443,6 +443,31 @@ fn a_backup_holds_the_floor_until_it_is_recorded_and_is_released_only_if_it_was_
 }
 
 #[test]
+fn earlier_incarnations_are_trimmed_on_request_at_level_8_once_nothing_is_fetched() {
+    for (is_asked, level, is_fetching, spared) in
+        [(true, 8, false, Some(1)), (false, 8, false, None), (true, 7, false, None), (true, 8, true, None)]
+    {
+        let mut seen = serving();
+        seen.now = at(2 * 86_400_000);
+        let spec = seen.cluster.spec.archive.as_mut().expect("it archives");
+        (spec.retention, spec.trim_earlier_incarnations) = (Some(Period("24h".to_owned())), is_asked);
+        let status = seen.cluster.status.get_or_insert_default();
+        (status.phase, status.depends_on_source) = (yaml("Running"), is_fetching.then(|| yaml("{absentBytes: 3, deferredBytes: 4}")));
+        for report in seen.reports.values_mut() {
+            report.tables.get_or_insert_default().catalog.feature_level = strata_base::FeatureLevel(level);
+            report.archive.iter_mut().for_each(|archive| archive.claim = ClaimState::Taken);
+        }
+        let incarnation = Some("00000000000abcde".to_owned());
+        seen.backups = vec![backup_of(Some(KVBackupStatus { phase: JobPhase::Complete, incarnation, ..KVBackupStatus::default() }))];
+        let ordered = decide(&seen).acts.into_iter().find_map(|act| {
+            let Act::Order { order, .. } = act else { return None };
+            if let OrderKind::TrimArchive { earlier_except, .. } = order.order { Some(earlier_except.map(|ids| ids.len())) } else { None }
+        });
+        assert_eq!(ordered, Some(spared));
+    }
+}
+
+#[test]
 fn a_probe_writes_nothing_to_a_bucket_that_does_not_exist() {
     use strata_archive::store::{ErrorClass, ObjectError, Objects, Pending, Request};
     /// As SeaweedFS, which creates a bucket at its first PUT.
