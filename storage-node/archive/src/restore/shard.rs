@@ -37,7 +37,7 @@ impl Scope<'_> {
         let start = base.as_ref().map_or(self.start(), |(_, document)| document.at);
         let (mut steps, torn) = contiguous(&pieces, start.index);
         let reached = steps.last().map_or(start.index, |step| step.to);
-        let cut = match self.cut(start, &mut steps) {
+        let cut = match self.cut(&pieces, start, &mut steps) {
             Ok(Ok(cut)) => cut,
             Ok(Err(need)) => return Ok(Err(need)),
             Err(error) => return Err(if self.options.accept_damage { error } else { self.check_damage(start.hlc).err().unwrap_or(error) }),
@@ -149,9 +149,8 @@ impl Scope<'_> {
         self.past.iter().filter_map(of_stretch).flatten().collect()
     }
 
-    /// Cuts the steps where the target ends.
-    fn cut(&self, start: Cut, steps: &mut Vec<Step>) -> Result<Result<Cut, Need>, PlanError> {
-        let (until, last) = self.bounds()?;
+    /// Drops what lies behind a moment or an index.
+    fn truncate(&self, steps: &mut Vec<Step>, until: Hlc, last: u64) -> Result<(), Need> {
         let mut kept = 0;
         for step in steps.iter_mut() {
             if step.from > last || ((step.from == step.run.first || step.is_folded()) && step.run.first_hlc > until) {
@@ -160,7 +159,7 @@ impl Scope<'_> {
             step.to = step.to.min(last);
             kept += 1;
             if step.run.last_hlc > until {
-                let Some(heads) = self.heads.get(&step.place) else { return Ok(Err(BTreeSet::from([step.place.clone()]))) };
+                let Some(heads) = self.heads.get(&step.place) else { return Err(BTreeSet::from([step.place.clone()])) };
                 let inside = heads.iter().filter(|head| (step.from..=step.to).contains(&head.index));
                 let end = inside.take_while(|head| head.hlc <= until).last();
                 match end {
@@ -172,6 +171,28 @@ impl Scope<'_> {
             }
         }
         steps.truncate(kept);
+        Ok(())
+    }
+
+    /// Older builds could upload entries a second time, with too late a time. So the steps go on while any copy of the next entry is in time.
+    fn extend_by_copies(&self, pieces: &[Step], start: Cut, steps: &mut Vec<Step>, until: Hlc) -> Result<(), Need> {
+        for piece in pieces.iter().filter(|piece| until < Hlc::MAX && piece.run.first_hlc <= until) {
+            let next = steps.last().map_or(start.index, |step| step.to) + 1;
+            if (piece.from..=piece.to).contains(&next) {
+                let mut copy = vec![Step { from: next, ..piece.clone() }];
+                self.truncate(&mut copy, until, u64::MAX)?;
+                steps.append(&mut copy);
+            }
+        }
+        Ok(())
+    }
+
+    /// Cuts the steps where the target ends.
+    fn cut(&self, pieces: &[Step], start: Cut, steps: &mut Vec<Step>) -> Result<Result<Cut, Need>, PlanError> {
+        let (until, last) = self.bounds()?;
+        if let Err(need) = self.truncate(steps, until, last).and_then(|()| self.extend_by_copies(pieces, start, steps, until)) {
+            return Ok(Err(need));
+        }
         let cut = match steps.last() {
             None => start,
             Some(step) => match self.position(step) {
@@ -179,9 +200,13 @@ impl Scope<'_> {
                 None => return Ok(Err(BTreeSet::from([step.place.clone()]))),
             },
         };
+        let is_in_other_copy = |wanted: Cut| {
+            let copies = pieces.iter().filter(|piece| (piece.from..=piece.to).contains(&cut.index));
+            wanted.hlc < cut.hlc && wanted == Cut { hlc: wanted.hlc, ..cut } && copies.count() > 1
+        };
         match self.target {
             Target::Cuts(cuts) => match cuts.get(&self.shard) {
-                Some(wanted) if *wanted == cut => Ok(Ok(cut)),
+                Some(wanted) if *wanted == cut || is_in_other_copy(*wanted) => Ok(Ok(*wanted)),
                 Some(wanted) => Err(PlanError::CutUnreachable { shard: self.shard, cut: *wanted, reached: cut.index }),
                 None => Err(PlanError::ShardNotNamed { shard: self.shard }),
             },

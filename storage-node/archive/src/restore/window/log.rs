@@ -159,10 +159,11 @@ pub(crate) async fn read_log(source: &Source, found: &mut IncarnationSurvey, goa
         advance(readers, found, &goals, &folding, end).await;
 
         // Raft's own entries have only a rough HLC, so a life with a wrong clock may hold them before the start.
-        let may_widen = matches!(end, End::Expected(_)) && objects_before < WIDENED_OBJECTS && !planted(Mistake::HoleNotWidened);
+        let may_widen = !matches!(end, End::Trimmed(_)) && objects_before < WIDENED_OBJECTS && !planted(Mistake::HoleNotWidened);
         if may_widen && goals.iter().any(|goal| goal.has_hole(found)) {
             objects_before = WIDENED_OBJECTS;
-            lives = source.lives_since(found, oldest, start_ms.saturating_sub(HOLE_PATIENCE_MS)).await;
+            // A life that began with a slow clock seems old, and hides those before it. No margin covers every clock.
+            lives = source.lives_since(found, oldest, 0).await;
             continue;
         }
         let mut is_final = true;

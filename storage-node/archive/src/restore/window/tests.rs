@@ -245,3 +245,32 @@ fn a_fork_deep_within_folded_spans_is_named_by_its_first_entry() {
     }
     assert!(matches!(latest(&world), Err(PlanError::Forked { index: 350, before_ms: 350_000, .. })), "{:?}", latest(&world));
 }
+
+#[test]
+fn a_single_node_with_a_slow_clock_hides_no_earlier_process() {
+    const NOW_MS: u64 = 240 * HOUR_MS;
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, &[1], &[(7, None, Vec::new())]);
+    world.put_checkpoint(1, 7, 0, Cut { hlc: Hlc::from_millis(NOW_MS), ..cut(0, 1) });
+    world.put_log_made(1, 0, NOW_MS, &[(7, 0, vec![entry(2, NOW_MS, "only the first process has it")])]);
+    world.put_log_made(2, 0, 1, &[(7, 0, vec![entry(3, 1, "")])]);
+    let mut document = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
+    for number in 1..=80 {
+        (document.number, document.lives[0].life) = (number, LifeId(2));
+        world.put(Name::Cluster(INCARNATION, number), document.encode());
+    }
+    assert_eq!(latest(&world), Ok((3, None)));
+}
+
+#[test]
+fn a_copy_that_is_dated_too_late_ends_no_restore_early() {
+    let world = straight();
+    let late = entries(321, 390).into_iter().map(|entry| Entry { hlc: entry.hlc.max(cut(0, 380).hlc), ..entry });
+    world.put_log(1, 2, 0, &[(7, 0, late.collect()), (8, 0, entries(310, 310))]);
+    for index in [320, 321, 350, 379, 385] {
+        let plan = world.plan(Target::Time(index * 1_000 + 500), comparing()).0.expect("it can be restored");
+        assert_eq!((plan.shards[0].cut, plan.shards[0].gap), (cut(0, index), None));
+        assert_eq!(restore(&plan, world.bucket.fork(), 1)[&ShardId(7)].len() as u64, index - 300);
+        assert_eq!(world.plan(plan.cuts(), Options::default()).0.map(|again| again.origins()), Ok(plan.origins()));
+    }
+}
