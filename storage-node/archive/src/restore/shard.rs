@@ -46,10 +46,14 @@ impl Scope<'_> {
         if !compared.is_empty() {
             return Ok(Err(compared));
         }
+        let mut doubt = None;
         // Where the log goes on behind the cut, nothing is missing before it.
         if cut.index == reached && !matches!(self.target, Target::Cuts(_)) && !self.options.accept_damage {
             // The log is whole up to the cut, so an object from before it can have lost only entries of other shards.
-            self.check_damage(if self.options.shards == Selection::All { start.hlc } else { cut.hlc })?;
+            let since = if self.options.shards == Selection::All { start.hlc } else { cut.hlc };
+            self.check_damage(since)?;
+            // What is left may have held the next entry. As a gap, that is for people to accept.
+            doubt = self.losses(since).next().map(|_| (reached, reached + 2));
             self.check_seals(steps.last())?;
         }
         if base.is_none() {
@@ -57,7 +61,7 @@ impl Scope<'_> {
         }
         let gap =
             if cut.index < reached || self.ends_with_backup(&pieces, reached) { None } else { torn.or_else(|| self.known_behind(reached)) };
-        Ok(Ok(ShardPlan { shard: self.shard, table, slots, base, steps, cut, gap }))
+        Ok(Ok(ShardPlan { shard: self.shard, table, slots, base, steps, cut, gap: gap.or(doubt) }))
     }
 
     /// The latest moment of which the survey has seen a write.
@@ -280,16 +284,25 @@ impl Scope<'_> {
     /// Refuses what may be lost in damaged or missing objects: all but those that hold nothing later than the base.
     fn check_damage(&self, base: Hlc) -> Result<(), PlanError> {
         self.check_held_log()?;
-        for (stretch, survey, life) in self.lives() {
-            if self.recorded().is_some_and(|(_, found, backup)| found.unharmed_until_ms.get(&life) >= Some(&backup.time_ms)) {
-                continue;
-            }
-            let matters = |lost: &&Lost| lost.made_behind.is_none_or(|made| made > base) && !self.is_after_backup(lost);
-            if let Some(lost) = survey.lost().iter().find(matters) {
-                return Err(self.unreadable(&stretch.at, Name::Log(stretch.at.incarnation, life, lost.seqs.start)));
-            }
-        }
-        Ok(())
+        let Some((stretch, life, lost)) = self.losses(base).find(|(.., lost)| !self.may_spare_backup(lost)) else { return Ok(()) };
+        Err(self.unreadable(&stretch.at, Name::Log(stretch.at.incarnation, life, lost.seqs.start)))
+    }
+
+    /// The lost objects that may hold entries between a moment and the target.
+    fn losses(&self, since: Hlc) -> impl Iterator<Item = (&Stretch, LifeId, &Lost)> {
+        let is_unharmed = |life| self.recorded().is_some_and(|(_, found, backup)| found.unharmed_until_ms.get(&life) >= Some(&backup.time_ms));
+        let lives = self.lives().filter(move |(.., life)| !is_unharmed(*life));
+        let all = lives.flat_map(|(stretch, survey, life)| survey.lost().iter().map(move |lost| (stretch, life, lost)));
+        all.filter(move |(.., lost)| lost.made_behind.is_none_or(|made| made > since) && !self.is_after_backup(lost))
+    }
+
+    /// Whether nothing ties a loss to the backup that is the target. The first objects of a life have no earlier one to date them, and without
+    /// the newest document, objects that were trimmed look lost.
+    fn may_spare_backup(&self, lost: &Lost) -> bool {
+        self.recorded().is_some_and(|(_, found, backup)| {
+            let may_be_later = lost.made_behind.is_none_or(|made| made.millis() > backup.recorded_ms);
+            found.is_newest_lost || (lost.made_before == Hlc::ZERO && may_be_later)
+        })
     }
 }
 

@@ -436,3 +436,22 @@ fn the_files_of_lost_checkpoint_documents_are_freed() {
     };
     assert_eq!(keys(&[(1, None), (2, None), (3, None), (5, Some("damaged")), (6, Some("damaged"))]), keys(&[]));
 }
+
+#[test]
+fn a_loss_that_cannot_be_dated_leaves_a_backup_restorable() {
+    let cluster = Cluster::of_days(12);
+    let planned = |night| cluster.world.plan(Target::Named(format!("night-{night}")), Options::default()).0;
+    let whole = [0, 1, 2, 3, 4].map(|night| planned(night).expect("it is kept"));
+    for name in [Name::Log(INCARNATION, LifeId(214), 0), Name::Cluster(INCARNATION, cluster.newest.number)] {
+        let bytes = cluster.read(&layout().key(name));
+        cluster.replace(name, Some("damaged".into()));
+        for (night, whole) in (0..).zip(&whole) {
+            for plan in [planned(night), cluster.world.plan(whole.cuts(), Options::default()).0] {
+                assert_eq!(plan.map(|plan| plan.origins()), Ok(whole.origins()), "night {night} without {name:?}");
+            }
+        }
+        let is_doubted = |night| planned(night).is_ok_and(|plan| plan.shards.iter().any(|shard| shard.gap.is_some()));
+        assert!((0..5).any(is_doubted), "{name:?}");
+        cluster.replace(name, Some(bytes));
+    }
+}
