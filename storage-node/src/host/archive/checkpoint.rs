@@ -266,7 +266,7 @@ impl Archiver {
         // Behind a parent's checkpoint, its split could not be published before the child has one too.
         let delays_split =
             !is_forced && replica.last_split().is_some_and(|split| split.child != shard && !split.is_published(cx.node.routes.catalog()));
-        if replica.lacks_files || is_status_old || delays_split {
+        if replica.lacks_files || is_status_old || delays_split || super::split::upload_limit(replica, cx.node.routes.catalog()).is_some() {
             return;
         }
         // Another keeper may not know that files are lost, and would name them again.

@@ -3,7 +3,7 @@
 mod copy;
 pub(super) mod recovery;
 
-use super::{Archiver, context::ArchiveContext, object_calls::Requester};
+use super::{Archiver, context::ArchiveContext, object_calls::Requester, split::upload_limit};
 use crate::{
     agreement::LogEntry,
     host::{mail::message::Task, shard::ReplicaStatus},
@@ -37,6 +37,14 @@ impl Archiver {
         if matches!(event, ArchiveEvent::Tick | ArchiveEvent::Anchor { .. }) {
             let ends = cx.shards.statuses().map(|replica| replica.applied.hlc.max(replica.archived.hlc));
             open.archive.note_log_hlc(ends.max().unwrap_or_default());
+        }
+        let hold = |replica: &ReplicaStatus| open.archive.hold_after(replica.shard, upload_limit(replica, cx.node.routes.catalog()));
+        match &event {
+            ArchiveEvent::Committed { shard, .. } | ArchiveEvent::LogRead { shard, .. } => {
+                cx.shards.status(*shard).into_iter().for_each(hold)
+            }
+            ArchiveEvent::Tick => cx.shards.statuses().for_each(hold),
+            _ => {}
         }
         let effects = open.archive.step(now_ms, event);
         let anchor = open.archive.last_object();

@@ -1,7 +1,8 @@
 //! The archiver's part of a split: the child's first checkpoint, and what the halves may say of their archive.
 //!
 //! Both halves upload at once. Until a cluster document names the child, a restore takes the parent with its old slots, which has kept the
-//! child's keys as they were at the split. So nothing after the split counts as archived before that.
+//! child's keys as they were at the split. So nothing after the split counts as archived before that. In a table with a change
+//! stream, the parent [waits](upload_limit) instead.
 
 use super::{ArchiveContext, ArchiveView, Archiver};
 use crate::{descriptor::fork_of, host::shard::ReplicaStatus};
@@ -51,6 +52,13 @@ pub(super) fn anticipate<T>(cx: &ArchiveContext<'_, T>) -> Amendment {
     let birth = catalog.ordered_split().and_then(|split| cx.shards.status(split.child)?.last_split());
     let published = birth.and_then(|birth| catalog.with_split_published(birth.child, birth.point));
     Box::new(move |document: &mut ClusterDocument| published.iter().for_each(|catalog| describe(document, catalog)))
+}
+
+/// The index of an unpublished split, if its parent must upload nothing later. A restored shard has one position in the change stream, which
+/// would skip the child's writes.
+pub(super) fn upload_limit(replica: &ReplicaStatus, catalog: &Catalog) -> Option<u64> {
+    let split = replica.last_split().filter(|split| split.child != replica.shard && !split.is_published(catalog))?;
+    catalog.role_of(replica.descriptor.as_ref()?.table).map(|_| split.point.index)
 }
 
 impl Archiver {

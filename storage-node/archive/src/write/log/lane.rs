@@ -31,6 +31,8 @@ pub(super) struct Lane {
     /// Up to where everything counts.
     pub(super) archived: Position,
     pub(super) gaps: Vec<Gap>,
+    /// The last index that may be uploaded for now. Later entries stay in the log, and take no memory.
+    pub(super) limit: u64,
     /// Up to and including which HLC everything was committed and given.
     closed: Hlc,
     /// Behind an unmended gap.
@@ -102,6 +104,7 @@ impl Lane {
             anchor: None,
             archived,
             gaps: Vec::new(),
+            limit: u64::MAX,
             closed: archived.hlc,
             broken: None,
             bound: archived.index,
@@ -177,7 +180,7 @@ impl Lane {
                     unread.to = entry.index;
                     unread.bytes += size;
                 }
-                None if size <= room => {
+                None if size <= room && entry.index <= self.limit => {
                     room -= size;
                     self.push(entry, above);
                 }
@@ -201,7 +204,7 @@ impl Lane {
 
     /// What to read from the log now, if anything.
     pub(super) fn begin_read(&mut self) -> Option<(u64, u64)> {
-        let unread = self.unread.filter(|_| !self.reading)?;
+        let unread = self.unread.filter(|unread| !self.reading && unread.from <= self.limit)?;
         self.reading = true;
         Some((unread.from, unread.to))
     }
@@ -228,7 +231,7 @@ impl Lane {
 
     fn take_read(&mut self, mut unread: Unread, entries: Vec<Entry>) {
         for entry in entries {
-            if entry.index != unread.from || unread.from > unread.to {
+            if entry.index != unread.from || unread.from > unread.to.min(self.limit) {
                 continue;
             }
             unread.from += 1;

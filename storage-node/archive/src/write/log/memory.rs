@@ -3,6 +3,7 @@
 
 use super::Archive;
 use crate::limits::{ARCHIVE_BUFFER_BYTES_MAX, LOG_OBJECT_BYTES, LOG_UPLOADS_MAX};
+use strata_base::ShardId;
 
 impl Archive {
     /// The same archive in so many bytes. The last read from the log and the last object may each exceed their half.
@@ -10,6 +11,13 @@ impl Archive {
     pub fn within(mut self, memory_bytes: u64) -> Archive {
         self.memory_bytes_max = memory_bytes;
         self
+    }
+
+    /// Leaves the entries of a led shard behind an index in its log, until this is called with `None`. Call it before they are given.
+    pub fn hold_after(&mut self, shard: ShardId, index: Option<u64>) {
+        if let Some(lane) = self.lanes.get_mut(&shard) {
+            lane.limit = index.unwrap_or(u64::MAX);
+        }
     }
 
     /// The size of the entries and objects that it holds.

@@ -156,3 +156,23 @@ fn a_checkpoint_counts_only_from_the_date_that_a_faster_clock_gave_the_stand_in(
         assert_eq!(bench.archive.is_incomplete(), is_incomplete);
     }
 }
+
+#[test]
+fn held_entries_stay_in_the_log_until_they_are_released() {
+    for is_read_from_log in [false, true] {
+        let (mut bench, entries) = (Bench::healthy(), Vec::from_iter((1..=5).map(|index| entry(index, index, "write"))));
+        bench.archive.hold_after(SHARD, Some(3));
+        if is_read_from_log {
+            bench.log.insert(SHARD, entries);
+            bench.give(ArchiveEvent::Skipped { shard: SHARD, last: Position { index: 5, hlc: Hlc::from_millis(5) }, bytes: 500 });
+        } else {
+            bench.commit(SHARD, entries);
+        }
+        bench.run(5_000);
+        bench.close();
+        assert_eq!((bench.shard().archived.index, bench.shard().recovery_latest_ms, bench.archive.memory_bytes()), (3, 0, 0));
+        bench.archive.hold_after(SHARD, None);
+        bench.run(5_000);
+        assert_eq!((bench.shard().archived.index, bench.shard().gaps), (5, Vec::new()));
+    }
+}
