@@ -57,6 +57,15 @@ impl Change {
         }
     }
 
+    /// The id of the payload that it stages or completes. It lies between the last earlier change of the shard and the write's first part.
+    pub(crate) fn staged_id(&self) -> Option<Hlc> {
+        match self.note.kind {
+            NoteKind::Staged => Prefix::of(&self.key).map(|prefix| prefix.id()),
+            NoteKind::Whole if self.is_staged => record::Record::decode(&self.key, &self.record).ok()?.body.id(),
+            _ => None,
+        }
+    }
+
     /// Whether consumers see it.
     pub fn is_event(&self) -> bool {
         !self.note.operation.is_empty()

@@ -75,7 +75,7 @@ pub struct State {
     pub position: Position,
     /// Whether it is to take over from that stream's table.
     pub takeover: Takeover,
-    /// When it last took over from another table.
+    /// When it last took over from another table. A clone that never has keeps its cut here.
     pub promoted: Hlc,
     /// Its position at that time. The old primary may follow it if it has written nothing later.
     pub inherited: Position,
@@ -128,7 +128,12 @@ impl Wanted {
                 _ => Position { stream, id: StreamId::MAX },
             };
             let began_empty = is_empty && old.stream != stream;
-            return State { since: hlc, began_empty, demoted: hlc, position, inherited: Position::default(), ..next };
+            let promoted = match (old.role, role) {
+                (Role::Primary, Role::Standby) => self.cut.unwrap_or_default(),
+                (Role::Standby, Role::Standby) => old.cut(),
+                _ => Hlc::ZERO,
+            };
+            return State { since: hlc, began_empty, promoted, demoted: hlc, position, inherited: Position::default(), ..next };
         }
         match role {
             Role::Standby if old.role != role => State { demoted: hlc, position: Position { stream, id: end_of(hlc) }, ..next },
@@ -160,6 +165,11 @@ impl Position {
 }
 
 impl State {
+    /// The time at which a standby was cloned. Zero if it is no clone, or has gone back to a staged write from before that time.
+    pub(crate) fn cut(&self) -> Hlc {
+        if self.inherited == Position::default() { self.promoted } else { Hlc::ZERO }
+    }
+
     /// The state that a put into the meta family writes, if it is that row.
     pub fn written_by(key: &[u8], value: &[u8]) -> Option<State> {
         (key == STATE_KEY).then(|| State::decode(value))?

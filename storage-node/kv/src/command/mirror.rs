@@ -5,11 +5,12 @@
 use super::{Call, Keys, Merge, Run, Spec};
 use crate::{
     ErrorReply, Failure, ReadError, Reply, View,
-    change_stream::{OFF, Position, Role, State, Takeover},
+    change_stream::{Change, OFF, Position, Role, State, Takeover, end_of},
     mirror::{Batch, MALFORMED, ShardStatus},
     session,
 };
 use bytes::Bytes;
+use strata_base::Hlc;
 
 /// The row of MIRROR.
 pub static SPEC: Spec = Spec {
@@ -131,6 +132,11 @@ fn apply(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     }
     if page.level > view.level() {
         return Err(OLDER.into());
+    }
+    // The clone was cut inside this write, so it asks for all parts again. Expiry reclaims those that it was restored with.
+    if let Some(began) = page.changes.iter().filter_map(Change::staged_id).find(|id| *id < state.cut()) {
+        view.put_stream(&State { position: Position { stream, id: end_of(began) }, promoted: Hlc::ZERO, ..state })?;
+        return Ok(Reply::OK);
     }
     for (nth, change) in page.changes.iter().enumerate() {
         let mut is_applied = view.apply_mirrored(stream, change);

@@ -263,3 +263,27 @@ fn a_batch_asks_for_its_cold_values_together() {
         Reply::OK
     });
 }
+
+#[test]
+fn a_clone_from_the_middle_of_a_staged_write_follows() {
+    let line = format!("MSET {{t}}small v {{t}}a {0} {{t}}b {0}", "x".repeat(600_000));
+    for entries in 1.. {
+        let mut source = table(1, 1, Primary);
+        source.ask(&format!("SET old {}", "x".repeat(5_000)));
+        source.ask("RENAME old {old}new");
+        let mut standby = source.clone();
+        (source.entry_bytes_max, standby.entry_bytes_max, standby.entries_max) = (900_000, 900_000, entries);
+        assert_eq!([source.ask(&line), standby.ask(&line)], [Reply::OK, Reply::OK]);
+        if standby.hlc == source.hlc {
+            assert!(entries > 2, "the write has several parts");
+            break;
+        }
+        (standby.stream, standby.entry_bytes_max, standby.entries_max) = (2, 1 << 20, usize::MAX);
+        standby.declare(Some(Standby));
+        standby.wait(10);
+        catch_up(&mut source, &mut standby);
+        assert!(standby.contents() == source.contents(), "cut after {entries} entries");
+        standby.wait(2 * strata_kv::limits::MIRROR_STAGED_MILLIS);
+        assert_eq!(standby.shards[0].1.check_structure(), Ok(()));
+    }
+}

@@ -28,14 +28,25 @@ pub struct Table {
     pub entry_bytes_max: usize,
     /// Draws the layout of each command; none for the default one.
     pub seed: Option<u64>,
+    /// A write ends after so many of its entries.
+    pub entries_max: usize,
     catalog_version: u64,
 }
 
 impl Table {
     pub fn new(stream: u64, slots: Vec<SlotRange>, role: Option<StreamRole>) -> Table {
         let (shards, hlc) = (slots.into_iter().map(|slots| (slots, MapStore::default())).collect(), Hlc::from_millis(1_700_000_000_000));
-        let mut table =
-            Table { stream, shards, hlc, changes: Vec::new(), database: 0, entry_bytes_max: 1 << 20, seed: None, catalog_version: 0 };
+        let mut table = Table {
+            stream,
+            shards,
+            hlc,
+            changes: Vec::new(),
+            database: 0,
+            entry_bytes_max: 1 << 20,
+            seed: None,
+            entries_max: usize::MAX,
+            catalog_version: 0,
+        };
         table.declare(role);
         table
     }
@@ -71,7 +82,7 @@ impl Table {
             Ok(parts) => parts,
             Err(error) => return Reply::Error(error),
         };
-        for effects in parts.into_iter().chain([evaluation.effects]).filter(|effects| !effects.is_empty()) {
+        for effects in parts.into_iter().chain([evaluation.effects]).filter(|effects| !effects.is_empty()).take(self.entries_max) {
             self.hlc = self.hlc.max(evaluation.hlc).next(0);
             effects.iter().for_each(|effect| store.apply(effect));
             let entry = Entry { origin: 0, hlc: self.hlc, effects: [vec![Effect::Command { hlc: self.hlc }], effects].concat() };
