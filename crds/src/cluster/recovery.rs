@@ -22,7 +22,7 @@ pub struct Repair {
     pub lost_stores: Vec<String>,
     /// Tokens of quarantined stores, from `status.members[].quarantine.token`. Each of these stores goes on with the data that it has left,
     /// so acknowledged writes may be lost. Use this only if the other replicas cannot come back. A token names one quarantine, and has no effect
-    /// afterwards. The token of a `ShardsLost` problem lets a shard be restored up to a gap in its archive. Default: none.
+    /// afterwards. The token of a `ShardsLost` or `RecoveryRefused` problem lets a shard go on from a gap in its archive. Default: none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256), inner(regex(pattern = "^[0-9a-f]{16}$")))]
     pub accept_data_loss: Vec<String>,

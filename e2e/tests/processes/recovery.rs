@@ -63,7 +63,10 @@ async fn write(scene: &Scene, nodes: &[usize], page: u64) -> Result<Acks, Failur
 
 async fn a_shard_with_a_quorum_refuses(scene: &Scene) -> Result<(), Failure> {
     let (leader, led) = scene.cluster.leader_now(scene.cluster.shards()[0]).await?;
-    let answer = scene.cluster.order((leader + 1) % 3, OrderKind::ForceMembers { shard: led.shard, shard_epoch: led.shard_epoch }).await;
+    let answer = scene
+        .cluster
+        .order((leader + 1) % 3, OrderKind::ForceMembers { shard: led.shard, shard_epoch: led.shard_epoch, accepted_hole: None })
+        .await;
     Failure::unless(matches!(&answer, Ok(Answer::Refused { message, .. }) if message.contains("has a quorum")), || format!("{answer:?}"))
 }
 

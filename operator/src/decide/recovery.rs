@@ -171,16 +171,26 @@ fn force(seen: &Observation, life: &Life, view: &View, shard: ShardId, decision:
             .waiting
             .push(format!("the recovery of shard {shard} waits for store {store}: bring it back, or declare it lost too"));
     }
-    if let Some(why) = &survivor.failure {
-        refuse(seen, decision, format!("shard {shard} cannot be recovered on {pod}: {why}"));
+    let accepted_hole = survivor.hole.filter(|after| seen.cluster.spec.repair.accept_data_loss.contains(&hole_token(shard, *after)));
+    if let Some(why) = survivor.failure.as_ref().filter(|_| accepted_hole.is_none()) {
+        let offer = |after| format!("; to give them up, add \"{}\" to spec.repair.acceptDataLoss", hole_token(shard, after));
+        let offer = survivor.hole.map(offer).unwrap_or_default();
+        refuse(seen, decision, format!("shard {shard} cannot be recovered on {pod}: {why}{offer}"));
     }
     let may_elect = held.iter().any(|(.., other)| other.survivor.is_none() && other.shard_epoch >= best.shard_epoch);
     let has_catalog = report.tables.as_ref().is_some_and(|own| own.catalog.version == tables::catalog(seen).version);
     if has_catalog && (survivor.is_chosen || !may_elect) {
-        let (kind, reason) =
-            (OrderKind::ForceMembers { shard, shard_epoch: best.shard_epoch }, format!("recover shard {shard}: its quorum is lost"));
+        let (kind, reason) = (
+            OrderKind::ForceMembers { shard, shard_epoch: best.shard_epoch, accepted_hole },
+            format!("recover shard {shard}: its quorum is lost"),
+        );
         decision.acts.push(orders::order(life, view.epoch, pod.clone(), report.store, kind, reason));
     }
+}
+
+/// The entry of `spec.repair.acceptDataLoss` that gives up the archived writes of a shard behind an index.
+pub(super) fn hole_token(shard: ShardId, after: u64) -> String {
+    format!("{:016x}", shard.0 ^ after)
 }
 
 fn replicas<'a>(seen: &'a Observation, life: &Life, shard: ShardId) -> Vec<Held<'a>> {

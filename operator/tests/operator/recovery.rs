@@ -3,11 +3,11 @@
 use crate::{jobs::serving, tables::pass};
 use strata_base::{FeatureLevel, ShardId};
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_node_api::{OrderKind, Report, ShardReport, ShardRole, Split, TableShard};
-use strata_operator::{decide::decide, decision::Act};
+use strata_node_api::{OrderKind, Report, ShardReport, ShardRole, Split, Survivor, TableShard};
+use strata_operator::{decide::decide, decision::Act, observation::Observation};
 
-/// The last pods are silent, and the stores of the last pods are named. Returns the number of bans ordered, and the refusal.
-fn outcome(silent: usize, named: usize, change: fn(&mut Report)) -> (usize, String) {
+/// The last pods are silent, and the stores of the last pods are named.
+fn after_loss(silent: usize, named: usize, change: fn(&mut Report)) -> Observation {
     let mut seen = serving();
     seen.cluster.status.get_or_insert_default().phase = ClusterPhase::Running;
     pass(&mut seen);
@@ -20,7 +20,16 @@ fn outcome(silent: usize, named: usize, change: fn(&mut Report)) -> (usize, Stri
         report.shards.iter_mut().for_each(|held| (held.role, held.leader) = (ShardRole::Follower, None));
         change(report);
     }
-    let decision = decide(&seen);
+    seen
+}
+
+fn outcome(silent: usize, named: usize, change: fn(&mut Report)) -> (usize, String) {
+    decided(&after_loss(silent, named, change))
+}
+
+/// The number of bans ordered, and the refusal.
+fn decided(seen: &Observation) -> (usize, String) {
+    let decision = decide(seen);
     let bans = decision.acts.iter().filter(|act| matches!(act, Act::Order { order, .. } if matches!(order.order, OrderKind::Ban { .. })));
     let refusals = decision.status.problems.into_iter().filter(|problem| problem.class == ErrorClass::RecoveryRefused);
     (bans.count(), refusals.map(|problem| problem.message).collect())
@@ -73,4 +82,20 @@ fn both_halves_of_an_unpublished_split_can_be_recovered() {
     assert_eq!(outcome(2, 2, |report| split(report, 8, true)), (1, String::new()));
     assert_eq!(outcome(2, 2, |report| split(report, 7, true)).0, 0, "an older node would not fork the child's archive");
     assert!(outcome(2, 2, |report| split(report, 8, false)).1.contains("middle of a split"));
+}
+
+#[test]
+fn a_hole_in_the_archived_log_is_accepted_only_by_its_token() {
+    let mut seen = after_loss(2, 2, |report| {
+        report.banned = report.shards[1].members.iter().map(|member| member.store).filter(|store| *store != report.store).collect();
+        report.shards[1].survivor = Some(Survivor { last_term: 1, is_chosen: true, failure: Some("a hole".to_owned()), hole: Some(40) });
+    });
+    let refusal = decided(&seen).1;
+    let token = refusal.split('"').nth(1).expect("the refusal has a token");
+    for (given, is_accepted) in [("0000000000000001", false), (token, true)] {
+        seen.cluster.spec.repair.accept_data_loss = vec![given.to_owned()];
+        let accepts = |kind: &OrderKind| matches!(kind, OrderKind::ForceMembers { accepted_hole: Some(40), .. });
+        assert_eq!(decide(&seen).acts.iter().any(|act| matches!(act, Act::Order { order, .. } if accepts(&order.order))), is_accepted);
+        assert_eq!(decided(&seen).1.is_empty(), is_accepted);
+    }
 }

@@ -48,6 +48,9 @@ pub enum OrderKind {
         shard: ShardId,
         /// The epoch of the descriptor that it was decided on.
         shard_epoch: Epoch,
+        /// Give up the archived writes behind this hole. Only for a survivor that reports it: older builds refuse the field.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        accepted_hole: Option<u64>,
     },
     /// Delete all that this quarantined store holds. The process ends, and the next one has an empty store with a new id.
     DiscardStore {

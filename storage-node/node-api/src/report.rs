@@ -348,6 +348,9 @@ pub struct Survivor {
     pub is_chosen: bool,
     /// Why the last attempt at that has failed.
     pub failure: Option<String>,
+    /// The last index before a hole in the archived log, if that is why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hole: Option<u64>,
 }
 
 /// Why a restored replica depends on the archive that it was restored from; the first reason that applies.

@@ -128,6 +128,7 @@ fn orders() -> Vec<(&'static str, OrderKind)> {
             },
         ),
         ("compare", OrderKind::Compare { shard, comparison: 7 }),
+        ("force_members", OrderKind::ForceMembers { shard, shard_epoch: Epoch(2), accepted_hole: Some(40) }),
     ]
 }
 

@@ -10,7 +10,8 @@ impl ProcessCluster {
         let stores = self.indexes().filter(|node| *node != survivor).map(|node| self.stores[node]).collect();
         self.obey(survivor, OrderKind::Ban { stores }).await?;
         for replica in self.report(survivor).await.map_err(Failure::Broken)?.shards {
-            self.obey(survivor, OrderKind::ForceMembers { shard: replica.shard, shard_epoch: replica.shard_epoch }).await?;
+            self.obey(survivor, OrderKind::ForceMembers { shard: replica.shard, shard_epoch: replica.shard_epoch, accepted_hole: None })
+                .await?;
         }
         let mut recoveries: Vec<_> = wait::until(EFFECT_DEADLINE, "the survivor leads every shard", async || {
             let shards = self.report(survivor).await?.shards;

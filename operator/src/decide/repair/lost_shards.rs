@@ -74,7 +74,7 @@ fn lost<'a>(seen: &Observation, plan: &'a PlannedRestore) -> Vec<&'a ShardCut> {
 
 /// A recovery cuts off the archived writes behind a gap for good, so a person must agree.
 pub(super) fn check_gaps(seen: &Observation, plan: &PlannedRestore) -> Result<(), String> {
-    let token = |planned: &ShardCut| format!("{:016x}", planned.shard.0 ^ planned.cut.index);
+    let token = |planned: &ShardCut| recovery::hole_token(planned.shard, planned.cut.index);
     let accepted = &seen.cluster.spec.repair.accept_data_loss;
     let broken: Vec<&ShardCut> =
         lost(seen, plan).into_iter().filter(|planned| planned.gap.is_some() && !accepted.contains(&token(planned))).collect();

@@ -87,7 +87,7 @@ fn step(seen: &mut Observation) -> String {
     assert!(seen.reports.values().all(|report| !banned.contains(&report.store)));
     for held in replicas(seen) {
         let lacks_quorum = 2 * held.members.iter().filter(|member| banned.contains(&member.store)).count() >= held.members.len();
-        held.survivor = lacks_quorum.then_some(Survivor { last_term: 1, is_chosen: false, failure: None });
+        held.survivor = lacks_quorum.then_some(Survivor { last_term: 1, is_chosen: false, failure: None, hole: None });
     }
     steps.dedup();
     steps.join(", ")

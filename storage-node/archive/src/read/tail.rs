@@ -10,6 +10,8 @@
 
 #[cfg(test)]
 mod child_tests;
+#[cfg(test)]
+mod tests;
 
 use super::{
     lineage::{self, Stretch},
@@ -59,6 +61,19 @@ pub struct ShardTail {
     pub log: ShardPlan,
     /// Its last checkpoint document.
     pub checkpoint: Option<Numbered>,
+    /// Set if entries were archived behind the steps, or may have been.
+    pub hole: Option<Hole>,
+}
+
+/// Where a tail breaks off.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Hole {
+    /// The last index before it.
+    pub after: u64,
+    /// The last archived entry behind it; none if a lost object may hold a later one.
+    pub end: Option<Cut>,
+    /// The key of a missing or damaged object that may fill it.
+    pub key: Option<String>,
 }
 
 /// What the archive has.
@@ -115,11 +130,24 @@ async fn read(client: &Client, amend: Amendment, at: ParentReference, requests: 
         let (pieces, described) = (pieces_of(&found, &goal.stretch), newest.shard(request.shard)?);
         let end = |Step { run, to, .. }: &Step| Cut { fork_epoch: run.fork_epoch, index: *to, term: run.last_term, hlc: run.last_hlc };
         let (cut, (steps, gap)) = (contiguous(&pieces, start.index).0.last().map_or(start, end), contiguous(&pieces, request.after.index));
+        let (after, reached) = steps.last().map_or((request.after.index, request.after.hlc), |step| (step.to, step.run.last_hlc));
+        let last = gap.and(pieces.iter().max_by_key(|piece| piece.to)).map(end);
+        let key = lost_since(&source, &found, reached);
+        let last = last.filter(|last| lost_since(&source, &found, last.hlc).is_none());
+        let hole = (gap.is_some() || key.is_some()).then_some(Hole { after, end: last, key });
         let log = ShardPlan { shard: request.shard, table: described.table, slots: described.slots, base: None, steps, cut, gap };
-        shards.insert(request.shard, ShardTail { log, checkpoint });
+        shards.insert(request.shard, ShardTail { log, checkpoint, hole });
     }
     let cluster = read_bytes::<ClusterDocument>(&source, Name::Cluster(at.incarnation, newest.number)).await;
     Some(Tail { shards, cluster: cluster.map(|bytes| (newest.number, bytes)) })
+}
+
+/// The key of a lost log object that may hold entries after a moment.
+fn lost_since(source: &Source, found: &IncarnationSurvey, since: Hlc) -> Option<String> {
+    found.lives.iter().find_map(|(life, log)| {
+        let lost = log.lost().iter().find(|lost| lost.made_behind.is_none_or(|made| made > since))?;
+        Some(source.log_key(*life, lost.seqs.start))
+    })
 }
 
 /// Which log to read; up to where the archive is known to be whole; and the shard's last checkpoint document.

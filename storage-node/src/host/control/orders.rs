@@ -64,7 +64,9 @@ impl Control {
             OrderKind::ChangeMembers { shard, shard_epoch, changes } => {
                 self.give(cx, shard, Task::ChangeMembers { ticket, shard_epoch, changes })
             }
-            OrderKind::ForceMembers { shard, shard_epoch } => self.give(cx, shard, Task::ForceMembers { ticket, shard_epoch }),
+            OrderKind::ForceMembers { shard, shard_epoch, accepted_hole } => {
+                self.give(cx, shard, Task::ForceMembers { ticket, shard_epoch, accepted_hole })
+            }
             OrderKind::Compare { shard, comparison } => self.give(cx, shard, Task::Compare { ticket, comparison }),
 
             OrderKind::Restore { .. } if !cx.has_archiver() => return Some(no_bucket("store")),

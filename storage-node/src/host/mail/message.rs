@@ -61,6 +61,7 @@ pub(crate) enum Task {
     ForceMembers {
         ticket: u64,
         shard_epoch: Epoch,
+        accepted_hole: Option<u64>,
     },
     /// The answers to [`Feed::Recover`]: any number of these, each once the one before is applied.
     ArchivedEntries(Vec<Entry>),

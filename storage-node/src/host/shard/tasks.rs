@@ -65,11 +65,11 @@ impl<T> ShardTurn<'_, T> {
             }
             Task::CreateChild(child) => split_child::create(self, *child),
             Task::ChildCreated { child, failure } => self.with_replica(shard, |parent, cx| split::on_child(parent, cx, child, failure)),
-            Task::ForceMembers { ticket, shard_epoch } => self.answer(ticket, |shards| {
+            Task::ForceMembers { ticket, shard_epoch, accepted_hole } => self.answer(ticket, |shards| {
                 shards
                     .replicas
                     .get_mut(&shard)
-                    .map_or_else(|| no_such_shard(shard), |replica| recovery::order(replica, &shards.cx, shard_epoch))
+                    .map_or_else(|| no_such_shard(shard), |replica| recovery::order(replica, &shards.cx, shard_epoch, accepted_hole))
             }),
             Task::ArchivedEntries(entries) => self.with_replica(shard, |replica, cx| recovery::adopt(replica, cx, entries)),
             Task::ArchiveEnd(end) => self.with_replica(shard, |replica, cx| recovery::finish(replica, cx, *end)),

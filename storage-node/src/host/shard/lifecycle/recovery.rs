@@ -20,7 +20,10 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
-use strata_archive::{Cut, Entry, read::tail::Numbered};
+use strata_archive::{
+    Cut, Entry,
+    read::tail::{Hole, Numbered},
+};
 use strata_base::{
     Epoch, Hlc, TableId,
     planted::{Mistake, planted},
@@ -32,6 +35,7 @@ use strata_raft_group::Place;
 /// Where the archive of a shard ends, and its last documents.
 pub(crate) struct ArchiveEnd {
     pub(crate) cut: Cut,
+    pub(crate) hole: Option<Hole>,
     pub(crate) checkpoint: Option<Numbered>,
     pub(crate) cluster: Option<Numbered>,
 }
@@ -42,6 +46,10 @@ pub(crate) struct RecoveryState {
     stage: Stage,
     /// Why the last attempt has failed.
     failure: Option<String>,
+    /// The last index before a hole in the archived log, if that is why.
+    hole: Option<u64>,
+    /// The hole that the last order accepts, likewise.
+    accepted_hole: Option<u64>,
     /// Whether it has [another history](divergence) than its shard.
     pub(in crate::host::shard) is_diverged: bool,
     pub(super) removal: divergence::Removal,
@@ -69,11 +77,21 @@ impl RecoveryState {
 pub(in crate::host::shard) fn survivor<T>(replica: &Replica<T>, node: &NodeState) -> Option<Survivor> {
     let (is_chosen, failure) = (replica.recovery.stage != Stage::None, replica.recovery.failure.clone());
     let is_lost = is_chosen || replica.descriptor.as_ref()?.lacks_quorum_without(&node.identity.banned);
-    (is_lost && replica.failure().is_none()).then(|| Survivor { last_term: replica.group.last_term(), is_chosen, failure })
+    (is_lost && replica.failure().is_none()).then(|| Survivor {
+        last_term: replica.group.last_term(),
+        is_chosen,
+        failure,
+        hole: replica.recovery.hole,
+    })
 }
 
 /// The order to go on alone.
-pub(in crate::host::shard) fn order<T>(replica: &mut Replica<T>, cx: &LoopContext<'_, T>, shard_epoch: Epoch) -> Answer {
+pub(in crate::host::shard) fn order<T>(
+    replica: &mut Replica<T>,
+    cx: &LoopContext<'_, T>,
+    shard_epoch: Epoch,
+    accepted_hole: Option<u64>,
+) -> Answer {
     let shard = replica.shard;
     if replica.descriptor.as_ref().is_none_or(|descriptor| descriptor.epoch != shard_epoch) {
         return refused(RefusalClass::Conflict, format!("shard {shard} is not at epoch {shard_epoch}: plan again"));
@@ -87,6 +105,7 @@ pub(in crate::host::shard) fn order<T>(replica: &mut Replica<T>, cx: &LoopContex
     if replica.group.is_leader() || !cx.node.knows_time() {
         return refused(RefusalClass::NotReady, format!("this node still leads shard {shard}, or has not heard the clocks of the others"));
     }
+    replica.recovery.accepted_hole = accepted_hole;
     if matches!(replica.recovery.stage, Stage::None | Stage::Failed) {
         replica.recovery.stage = Stage::Silent(cx.env.now.monotonic_ms);
     }
@@ -126,7 +145,10 @@ pub(in crate::host::shard) fn finish<T>(replica: &mut Replica<T>, cx: &mut LoopC
         return;
     }
     let place = Place { index: replica.group.last_index() + 1, term: replica.group.term() + limits::RECOVERY_JUMP };
-    match end.and_then(|end| recovery_entry(replica, cx, end)) {
+    let hole = end.as_ref().ok().and_then(|end| end.as_ref()?.hole.clone());
+    replica.recovery.hole = None;
+    let entry = end.and_then(|end| recovery_entry(replica, cx, end));
+    match entry.and_then(|entry| check_hole(replica, hole).map(|()| entry)) {
         Ok(entry) if replica.group.force_commit([(place, entry.encode())]) => {
             divergence::end(replica, cx);
             cx.env.note(HostEvent::ShardRecovered { shard: replica.shard, index: place.index - 1 })
@@ -134,6 +156,19 @@ pub(in crate::host::shard) fn finish<T>(replica: &mut Replica<T>, cx: &mut LoopC
         Ok(_) => replica.stop(cx, "its log cannot take the entry of its recovery".to_owned()),
         Err(reason) => (replica.recovery.stage, replica.recovery.failure) = (Stage::Failed, Some(reason)),
     }
+}
+
+/// The fork cuts off what was archived behind a hole, for good. So the survivor's own log must have it, or a person must agree.
+fn check_hole<T>(replica: &mut Replica<T>, hole: Option<Hole>) -> Result<(), String> {
+    let Some(Hole { after, end, key }) = hole else { return Ok(()) };
+    let is_bridged = end.is_some_and(|end| replica.group.holds(Place { index: end.index, term: end.term }));
+    if is_bridged || replica.recovery.accepted_hole == Some(after) {
+        return Ok(());
+    }
+    replica.recovery.hole = Some(after);
+    let until = end.map(|end| format!(" up to {}", strata_base::rfc3339(end.hlc.millis()))).unwrap_or_default();
+    let remedy = key.map(|key| format!(": put {key} back if you can")).unwrap_or_default();
+    Err(format!("its archived log breaks off after entry {after}, so later writes{until} would be lost{remedy}"))
 }
 
 fn recovery_entry<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, end: Option<ArchiveEnd>) -> Result<RecoveryEntry, String> {
