@@ -58,9 +58,16 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
         let told = |recovery: &Recovery| RecoveredShard { shard: recovery.shard.to_string(), last_write: time_of(recovery.last_write) };
         decision.status.recovered = catalog.recoveries.iter().rev().take(SHARDS_MAX).map(told).collect();
     }
-    // Ids are never used again, so those of an old manifest name nothing.
     let named = seen.cluster.spec.repair.lost_stores.iter().filter_map(|id| id.parse().ok());
     let named: BTreeSet<StoreId> = named.filter(|store| view.nodes.contains_key(store) && !banned.contains(store)).collect();
+    // Ids are never used again, so those of an old manifest name nothing. They matter only while a shard waits for the right ones.
+    let given_up = &named | &banned;
+    let is_known = |id: &String| id.parse().is_ok_and(|store: StoreId| given_up.contains(&store));
+    if let Some(id) = seen.cluster.spec.repair.lost_stores.iter().find(|id| !is_known(id))
+        && view.shards.iter().any(|shard| lacks_quorum(shard, &missing(shard)) && !lacks_quorum(shard, &given_up))
+    {
+        refuse(seen, decision, format!("spec.repair.lostStores names the unknown store {id}: copy the missingStores of status.quorumLost"));
+    }
     if !named.is_empty() {
         match check(seen, life, view, &named) {
             Ok(()) => decision.acts.extend(ban(seen, life, view.epoch, &named)),

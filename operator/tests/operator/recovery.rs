@@ -99,3 +99,13 @@ fn a_hole_in_the_archived_log_is_accepted_only_by_its_token() {
         assert_eq!(decided(&seen).1.is_empty(), is_accepted);
     }
 }
+
+#[test]
+fn an_unknown_store_is_reported_while_a_shard_waits_for_the_right_one() {
+    for (silent, named, expected) in [(2, 0, (0, true)), (2, 1, (0, true)), (2, 2, (1, false)), (0, 0, (0, false))] {
+        let mut seen = after_loss(silent, named, |_| {});
+        seen.cluster.spec.repair.lost_stores.push("0123456789abcdef".to_owned());
+        let (bans, refusal) = decided(&seen);
+        assert_eq!((bans, refusal.contains("unknown store 0123456789abcdef")), expected, "{silent} silent, {named} named");
+    }
+}
