@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 use strata_archive::restore::Target;
-use strata_base::FeatureLevel;
+use strata_base::{FeatureLevel, StreamRole};
 use strata_e2e::{
     failure::Failure,
     harness::{process::Options, wait},
@@ -37,11 +37,7 @@ fn a_recovery_keeps_what_the_bucket_or_the_survivor_had() -> Result<(), Failure>
         scene.cluster.until_converged().await?;
         scene.cluster.kill_all(&[0, 1]);
         ground.store.resume().await?;
-        wait::until(Duration::from_secs(30), "the survivor counts as cut off", async || {
-            let heard = scene.cluster.report(2).await?.heard;
-            if heard.iter().all(|one| one.millis_ago > 5_000) { Ok(()) } else { Err(format!("{heard:?}")) }
-        })
-        .await?;
+        until_cut_off(scene, 2).await?;
         scene.cluster.recover_from(2).await?;
         scene.cluster.rebuild_from(2, claim).await?;
         acks.append(write(scene, &[0, 1, 2], 3).await?);
@@ -53,6 +49,59 @@ fn a_recovery_keeps_what_the_bucket_or_the_survivor_had() -> Result<(), Failure>
         scene.cluster.restore(Target::Latest).await?;
         acks.judge(&Arc::new(scene.endpoints())).await
     })
+}
+
+#[test]
+fn both_halves_of_an_unpublished_split_are_recovered_and_restored() -> Result<(), Failure> {
+    recover_amid_split("both_halves_of_an_unpublished_split_are_recovered_and_restored", None)
+}
+
+/// Here the parent holds its log back until the split is published.
+#[test]
+fn an_unpublished_split_with_a_stream_is_recovered_and_restored() -> Result<(), Failure> {
+    recover_amid_split("an_unpublished_split_with_a_stream_is_recovered_and_restored", Some(StreamRole::Primary))
+}
+
+fn recover_amid_split(name: &'static str, role: Option<StreamRole>) -> Result<(), Failure> {
+    play_archived(name, Options::three_nodes(1), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        // This also raises the feature level, which needs the bucket.
+        scene.cluster.set_role(role).await?;
+        let claim = scene.cluster.first_claim();
+        let mut acks = write(scene, &[0, 1, 2], 1).await?;
+        scene.cluster.until_archived().await?;
+
+        ground.store.stop();
+        scene.cluster.order_split(scene.cluster.shards()[0]).await?;
+        scene.cluster.until_converged().await?;
+        acks.append(write(scene, &[0, 1, 2], 2).await?);
+        scene.cluster.until_converged().await?;
+        scene.cluster.kill_all(&[0, 1]);
+        until_cut_off(scene, 2).await?;
+        ground.store.resume().await?;
+        assert!(scene.cluster.catalog().await.ordered_split().is_some(), "the split is not published");
+
+        scene.cluster.recover_from(2).await?;
+        scene.cluster.until_split_is_published().await?;
+        let recoveries = scene.cluster.catalog().await.recoveries;
+        assert_eq!(recoveries.iter().filter(|recovery| recovery.fork.is_some()).count(), 2, "{recoveries:?}");
+        scene.cluster.rebuild_from(2, claim).await?;
+        acks.append(write(scene, &[0, 1, 2], 3).await?);
+
+        scene.cluster.until_archived().await?;
+        scene.cluster.lose_everything().await?;
+        crate::archive::is_sound_but_for_orphans(scene).await?;
+        scene.cluster.restore(Target::Latest).await?;
+        acks.judge(&Arc::new(scene.endpoints())).await
+    })
+}
+
+async fn until_cut_off(scene: &Scene, survivor: usize) -> Result<(), Failure> {
+    wait::until(Duration::from_secs(30), "the survivor counts as cut off", async || {
+        let heard = scene.cluster.report(survivor).await?.heard;
+        if heard.iter().all(|one| one.millis_ago > 5_000) { Ok(()) } else { Err(format!("{heard:?}")) }
+    })
+    .await
 }
 
 async fn write(scene: &Scene, nodes: &[usize], page: u64) -> Result<Acks, Failure> {

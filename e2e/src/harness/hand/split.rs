@@ -12,6 +12,12 @@ const FINISH_DEADLINE: Duration = Duration::from_secs(600);
 impl ProcessCluster {
     /// Orders a split, and waits until it is published. Returns the child.
     pub async fn begin_split(&mut self, parent: ShardId) -> Result<ShardId, Failure> {
+        let child = self.order_split(parent).await?;
+        self.until_split_is_published().await.map(|()| child)
+    }
+
+    /// Orders a split, and returns the child.
+    pub async fn order_split(&mut self, parent: ShardId) -> Result<ShardId, Failure> {
         let (_, ShardReport { table, slots, .. }) = self.leader_now(parent).await?;
         let mut listed: Vec<_> =
             self.shards().into_iter().zip(self.slots()).map(|(shard, slots)| TableShard::serving(shard, slots)).collect();
@@ -27,7 +33,12 @@ impl ProcessCluster {
             self.slots[ordinal] = lower;
             self.slots.push(upper);
         }
-        let is_published = async || self.catalog().await.ordered_split().map_or(Ok(child), |split| Err(format!("{split:?}")));
+        Ok(child)
+    }
+
+    /// Waits until the ordered split is published.
+    pub async fn until_split_is_published(&self) -> Result<(), Failure> {
+        let is_published = async || self.catalog().await.ordered_split().map_or(Ok(()), |split| Err(format!("{split:?}")));
         wait::until(EFFECT_DEADLINE, "the split is published", is_published).await
     }
 
