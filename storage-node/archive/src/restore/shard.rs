@@ -104,6 +104,10 @@ impl Scope<'_> {
             let own = self.past.last().ok_or(PlanError::ShardNotNamed { shard: self.shard })?;
             let found = self.checkpoints().find(|(stretch, document)| *stretch == own && document.number == *number);
             let found = found.map(|(_, document)| document).or_else(|| self.recorded()?.1.checkpoint(own.shard, *number));
+            let (until, may_be_replaced) = (self.bounds()?.0, self.recorded().is_some_and(|(_, found, _)| found.is_newest_lost));
+            let later = self.checkpoints().filter(|(stretch, _)| may_be_replaced && *stretch == own).map(|(_, document)| document);
+            let found =
+                found.or_else(|| later.filter(|later| later.number > *number && later.at.hlc <= until).max_by_key(|later| later.number));
             let document = found.ok_or_else(|| self.unreadable(&own.at, Name::Checkpoint(own.at.incarnation, own.shard, *number)))?;
             return Ok(Some((own.at.clone(), document.clone())));
         }

@@ -189,7 +189,15 @@ async fn read_checkpoints(source: &Source, found: &IncarnationSurvey, part: &Par
         let Some(number) = recorded.map_or(checkpoints, |backup| &backup.checkpoints).get(&shard).copied() else { return read };
         // The search may have kept it without its files.
         read.kept.remove(&number);
-        let Some(document) = source.checkpoint(shard, number).await.whole() else { return read };
+        let Some(document) = source.checkpoint(shard, number).await.whole() else {
+            // The lost document may have given the backup a later base.
+            if found.is_newest_lost && recorded.is_some() {
+                let later = source.listed_base(shard, number, limit).await.filter(|later| stretch.has_checkpoint_at(later.at));
+                read.base = later.as_ref().map(|later| later.at);
+                read.kept.extend(later.map(|later| (later.number, later)));
+            }
+            return read;
+        };
         read.base = Some(document.at);
         if number < first {
             read.held = Some(document);

@@ -451,7 +451,7 @@ fn a_loss_that_cannot_be_dated_leaves_a_backup_restorable() {
             }
         }
         let is_doubted = |night| planned(night).is_ok_and(|plan| plan.shards.iter().any(|shard| shard.gap.is_some()));
-        assert!((0..5).any(is_doubted), "{name:?}");
+        assert_eq!((0..5).any(is_doubted), matches!(name, Name::Log(..)), "{name:?}");
         cluster.replace(name, Some(bytes));
     }
 }

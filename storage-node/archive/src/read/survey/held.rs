@@ -2,7 +2,11 @@
 
 use super::{IncarnationSurvey, Limit, Source};
 use crate::{
-    format::{documents::CheckpointDocument, layout::LifeId, log_object::Footer},
+    format::{
+        documents::CheckpointDocument,
+        layout::{LifeId, Name},
+        log_object::Footer,
+    },
     limits::SURVEY_CALLS_MAX,
     read::search::EndSearch,
     task::Object,
@@ -43,6 +47,13 @@ impl Source {
             base = document.or(base);
         }
         base
+    }
+
+    /// The newest listed checkpoint behind a number and within a limit.
+    pub(crate) async fn listed_base(&self, shard: ShardId, after: u64, limit: Limit) -> Option<CheckpointDocument> {
+        let names = self.list(self.at.path.checkpoint_prefix(self.at.incarnation, shard), Some(self.checkpoint_key(shard, after))).await;
+        let numbers = names.into_iter().filter_map(|name| if let Name::Checkpoint(_, _, number) = name { Some(number) } else { None });
+        self.held_base(shard, &Vec::from_iter(numbers), limit).await
     }
 
     pub(crate) async fn held_log(&self, objects: BTreeSet<(LifeId, u64)>) -> BTreeMap<(LifeId, u64), Option<Footer>> {
