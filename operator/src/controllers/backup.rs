@@ -147,7 +147,14 @@ fn conclude(now: Timestamp, backup: &KVBackup, mut status: KVBackupStatus, held:
 }
 
 /// The moment that is kept, once everything is there.
-fn go_on(now: Timestamp, backup: &KVBackup, seen: &Observation, name: &str, status: &mut KVBackupStatus, orders: &mut Vec<Act>) -> Result<u64, Held> {
+fn go_on(
+    now: Timestamp,
+    backup: &KVBackup,
+    seen: &Observation,
+    name: &str,
+    status: &mut KVBackupStatus,
+    orders: &mut Vec<Act>,
+) -> Result<u64, Held> {
     let Some(archive) = &seen.cluster.spec.archive else {
         let message = "the cluster has no spec.archive, which a backup needs: add it, and create another KVBackup";
         return Err(Held::Fails(ErrorClass::ReferenceMissing, message.to_owned()));

@@ -294,7 +294,8 @@ impl Scope<'_> {
 
     /// The lost objects that may hold entries between a moment and the target.
     fn losses(&self, since: Hlc) -> impl Iterator<Item = (&Stretch, LifeId, &Lost)> {
-        let is_unharmed = |life| self.recorded().is_some_and(|(_, found, backup)| found.unharmed_until_ms.get(&life) >= Some(&backup.time_ms));
+        let is_unharmed =
+            |life| self.recorded().is_some_and(|(_, found, backup)| found.unharmed_until_ms.get(&life) >= Some(&backup.time_ms));
         let lives = self.lives().filter(move |(.., life)| !is_unharmed(*life));
         let all = lives.flat_map(|(stretch, survey, life)| survey.lost().iter().map(move |lost| (stretch, life, lost)));
         all.filter(move |(.., lost)| lost.made_behind.is_none_or(|made| made > since) && !self.is_after_backup(lost))

@@ -8,8 +8,8 @@
 //! The leader of the first shard does it, while the path is its cluster's. Where it changes, the next one begins anew, with what was agreed.
 
 mod backups;
-mod obstacles;
 mod earlier;
+mod obstacles;
 
 use super::{Archiver, context::ArchiveContext, object_calls::Requester};
 use crate::host::event::refused;
@@ -218,8 +218,8 @@ impl Archiver {
                 let calls = review.step(now_ms, event);
                 if let Some(found) = review.finished() {
                     retaining.obstacles.of_review = review.obstacles();
-                    (retaining.found, retaining.work) = (Some(found), None);
                     retaining.reviewed = review.reviewed();
+                    (retaining.found, retaining.work) = (Some(found), None);
                 }
                 calls
             }

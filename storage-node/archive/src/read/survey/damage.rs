@@ -2,38 +2,18 @@
 
 use super::{IncarnationSurvey, Source};
 use crate::{
-    format::{
-        documents::Backup,
-        layout::{LifeId, Name},
-    },
+    format::{documents::Backup, layout::LifeId},
     limits::{CLOCK_ERROR_MS, SURVEY_CALLS_MAX},
 };
 use futures_util::future::join_all;
-use std::collections::BTreeSet;
-use strata_base::{Hlc, ShardId};
+use strata_base::Hlc;
 
 impl Source {
-    /// A lost document may have moved backups on to later checkpoints without a later write, and the earlier ones were then deleted.
-    pub(super) async fn find_moved_bases(&self, backups: &mut [Backup]) {
-        let shards: BTreeSet<ShardId> = backups.iter().flat_map(|backup| backup.checkpoints.keys().copied()).collect();
-        for shard in shards {
-            let names = self.list(self.at.path.checkpoint_prefix(self.at.incarnation, shard), None).await;
-            let number_of = |name| if let Name::Checkpoint(_, _, number) = name { Some(number) } else { None };
-            let listed: BTreeSet<u64> = names.into_iter().filter_map(number_of).collect();
-            for backup in backups.iter_mut() {
-                let Some(base) = backup.checkpoints.get_mut(&shard).filter(|base| !listed.contains(base)) else { continue };
-                for later in listed.range(*base..) {
-                    match self.checkpoint(shard, *later).await.whole() {
-                        Some(document) if document.at.hlc.millis() <= backup.time_ms => *base = *later,
-                        _ => break,
-                    }
-                }
-            }
-        }
-    }
-
     /// Fills [`IncarnationSurvey::unharmed_until_ms`]. Other losses are dated by the object before them.
     pub(crate) async fn date_first_losses(&self, found: &mut IncarnationSurvey) {
+        if found.lives.values().any(|log| log.lost().first().is_some_and(|lost| lost.made_before == Hlc::ZERO)) {
+            self.read_records(found.backups_mut()).await;
+        }
         for (life, log) in &found.lives {
             if let Some(lost) = log.lost().first().filter(|lost| lost.made_before == Hlc::ZERO && !found.backups().is_empty()) {
                 let until_ms = self.backed_up_before_object(found, *life, lost.seqs.start).await.max(self.backed_up_before(*life).await);
@@ -46,7 +26,8 @@ impl Source {
     async fn backed_up_before_object(&self, found: &IncarnationSurvey, life: LifeId, seq: u64) -> Option<u64> {
         let (_, held) = found.backups().iter().flat_map(Backup::log_objects).filter(|held| held.0 == life && held.1 < seq).max()?;
         let made_ms = self.footer(life, held).await.whole()?.made.millis();
-        found.backups().iter().filter(|backup| backup.recorded_ms + CLOCK_ERROR_MS < made_ms).map(|backup| backup.time_ms).max()
+        let dated = found.backups().iter().filter(|backup| backup.unread().is_none());
+        dated.filter(|backup| backup.recorded_ms + CLOCK_ERROR_MS < made_ms).map(|backup| backup.time_ms).max()
     }
 
     /// The moment of the last backup that was recorded before any document let a process upload.

@@ -120,9 +120,6 @@ impl Source {
                 break;
             }
             if let Object::Whole(mut newest) = self.cluster(number).await {
-                if let Some(kept) = newest.retention.as_mut().filter(|_| found.is_newest_lost) {
-                    self.find_moved_bases(&mut kept.backups).await;
-                }
                 self.read_ended(&mut newest).await;
                 found.clusters.insert(number, newest);
                 break;

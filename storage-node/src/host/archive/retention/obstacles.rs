@@ -25,7 +25,7 @@ impl Obstacles {
 impl Retaining {
     /// Sentences with cause and remedy, at a monotonic time.
     pub(crate) fn obstacles(&self, now_ms: u64) -> Vec<String> {
-        self.obstacles.sentences(now_ms, self.work.is_some())
+        [self.obstacles.sentences(now_ms, self.work.is_some()), self.earlier.outcome.obstacles.clone()].concat()
     }
 }
 
