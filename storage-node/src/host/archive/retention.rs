@@ -10,6 +10,8 @@
 mod backups;
 mod earlier;
 mod obstacles;
+#[cfg(test)]
+mod tests;
 
 use super::{Archiver, context::ArchiveContext, object_calls::Requester};
 use crate::host::event::refused;
@@ -101,6 +103,10 @@ impl Retaining {
     fn begin(&mut self, at: ParentReference, document: &ClusterDocument, is_splitting: bool, unix_ms: u64) -> Option<Work> {
         let ParentReference { place, path: layout, incarnation } = at.clone();
         let floor_ms = document.floor_ms();
+        if self.found.is_some() && self.next(document.retention.as_ref()) == document.retention {
+            // It is agreed or void. A sweep may now delete the records that it names.
+            self.found = None;
+        }
         let work = match &document.retention {
             Some(kept) if document.has_backups_to_move() => {
                 if self.next(Some(kept)) != document.retention {

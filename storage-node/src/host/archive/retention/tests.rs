@@ -1,0 +1,26 @@
+use super::*;
+use strata_archive::{
+    Place,
+    format::{
+        documents::{Backup, Document},
+        layout::{Layout, ObjectId},
+    },
+};
+
+fn archive() -> (ParentReference, ClusterDocument) {
+    let document = ClusterDocument::decode(include_bytes!("../../../../archive/testdata/format/v1/cluster.json")).expect("it opens");
+    let path = Layout::new("shop/orders").expect("it is a path");
+    (ParentReference { place: Place::default(), path, incarnation: document.incarnation }, document)
+}
+
+#[test]
+fn a_backup_that_is_recorded_again_does_not_name_its_deleted_record() {
+    let with = |backup| Retention { floor_ms: 5, backups: vec![backup], ..Retention::default() };
+    let moved = with(Backup { time_ms: 7, object: Some(ObjectId(1)), ..Backup::default() });
+    let again = with(Backup { time_ms: 7, checkpoints: [(ShardId(1), 0)].into(), ..Backup::default() });
+    let mut retaining = Retaining { found: Some(moved.clone()), reviewed_ms: 5, ..Retaining::default() };
+    let (at, mut document) = archive();
+    document.retention = Some(Retention { backups: Vec::new(), ..moved });
+    assert!(matches!(retaining.begin(at, &document, false, 0), Some(Work::Sweep(..))));
+    assert_eq!(retaining.next(Some(&again)).as_ref(), Some(&again));
+}
