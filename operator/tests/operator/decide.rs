@@ -511,7 +511,7 @@ fn archiving(words: &[&str]) -> ArchiveReport {
         restore_millis: None,
         backups: Vec::new(),
         floor_millis: 0,
-        obstacles: Vec::new(),
+        obstacles: None,
         removed: 0,
         problem: class.map(problem),
     }

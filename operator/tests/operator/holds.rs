@@ -98,12 +98,25 @@ fn the_status_names_what_holds_the_cleanup_and_since_when() {
     seen.backups.push(yaml(&backup(99)));
     assert_eq!(check(&seen, &["trim 90"], &[]), CleanupStatus::default());
     seen.backups.extend((80..87).rev().map(|began| yaml::<strata_crds::KVBackup>(&backup(began))));
-    reports(&mut seen).for_each(|archive| archive.obstacles = vec!["an object is damaged".to_owned()]);
+    reports(&mut seen).for_each(|archive| archive.obstacles = Some(vec!["an object is damaged".to_owned()]));
     let status = check(&seen, &[], &["KVBackup b80", "b81", "b82", "b83", "b84", "2 more KVBackups", "an object is damaged"]);
     seen.cluster.status.get_or_insert_default().cleanup = Some(status);
     seen.now = day(101);
     reports(&mut seen).for_each(|archive| archive.claim = ClaimState::Elsewhere);
-    assert_eq!(check(&seen, &[], &["no node reports"]).held_since.map(|since| since.0), Some(day(100)));
+    assert_eq!(check(&seen, &[], &["no node reports", "an object is damaged"]).held_since.map(|since| since.0), Some(day(100)));
+}
+
+#[test]
+fn the_findings_of_a_cleanup_outlast_its_leader_until_the_next_review() {
+    let mut seen = source(Vec::new());
+    reports(&mut seen).for_each(|archive| archive.obstacles = Some(vec!["damaged".to_owned(), ArchiveReport::SLOW_CLEANUP.to_owned()]));
+    let status = check(&seen, &["trim 90"], &["damaged", "over an hour"]);
+    seen.cluster.status.get_or_insert_default().cleanup = Some(status);
+    seen.now = time_of_millis(100 * DAY_MILLIS + 60_000).0;
+    reports(&mut seen).for_each(|archive| archive.obstacles = None);
+    assert_eq!(check(&seen, &["trim 90"], &["damaged"]).held_since.map(|since| since.0), Some(day(100)));
+    reports(&mut seen).for_each(|archive| archive.obstacles = Some(Vec::new()));
+    check(&seen, &["trim 90"], &[]);
 }
 
 /// A KVRestore, and the bucket of its source.

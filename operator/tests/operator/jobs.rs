@@ -229,7 +229,7 @@ fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
         restore_millis: None,
         backups: Vec::new(),
         floor_millis: 0,
-        obstacles: Vec::new(),
+        obstacles: None,
         removed: 0,
         problem: Some(problem),
     };

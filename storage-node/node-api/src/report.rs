@@ -118,9 +118,9 @@ pub struct ArchiveReport {
     /// The earliest moment that can be restored, in milliseconds since the Unix epoch; 0 where nothing was removed yet.
     #[serde(default)]
     pub floor_millis: u64,
-    /// On the leader of the first shard: why the cleanup keeps more than the floor needs, in a few sentences. Older nodes report none.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub obstacles: Vec<String>,
+    /// On the leader of the first shard: why the cleanup keeps more than the floor needs, in a few sentences. None while it cannot tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacles: Option<Vec<String>>,
     /// Objects that this process removed, since nobody can need them any more.
     #[serde(default)]
     pub removed: u64,
@@ -129,6 +129,11 @@ pub struct ArchiveReport {
     pub backups: Vec<crate::RecordedBackup>,
     /// What keeps it from going on; none in health.
     pub problem: Option<ObjectProblem>,
+}
+
+impl ArchiveReport {
+    /// The only one of the obstacles that does not lie in the bucket, and so ends with its leader.
+    pub const SLOW_CLEANUP: &'static str = "a cleanup has run for over an hour: if this lasts, check the speed of the object store";
 }
 
 /// How far the claim of an archive path is.

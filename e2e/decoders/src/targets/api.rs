@@ -238,7 +238,7 @@ fn report() -> Report {
         restore_millis: None,
         backups: Vec::new(),
         floor_millis: 1_700_000_000_000,
-        obstacles: Vec::new(),
+        obstacles: None,
         removed: 5,
         problem: Some(problem()),
     };

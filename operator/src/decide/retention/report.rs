@@ -15,6 +15,9 @@ const NAMED_MAX: usize = 5;
 /// How long a cleanup may be due before the status says so, in milliseconds.
 const OVERDUE_MILLIS: u64 = 3_600_000;
 
+/// Begins each sentence about what a node has found in the bucket.
+const FOUND: &str = "last cleanup: ";
+
 /// None if no hold is declared and nothing holds the cleanup back.
 pub(in crate::decide) fn cleanup_status(seen: &Observation, state: &OperatorState) -> Option<CleanupStatus> {
     let life = Life::of(state);
@@ -29,12 +32,22 @@ pub(in crate::decide) fn cleanup_status(seen: &Observation, state: &OperatorStat
             Some(archive) => tell_floor(seen, &life, archive, retention_millis, &mut held_by),
         }
     }
-    held_by.extend(archive.iter().flat_map(|archive| &archive.obstacles).cloned());
+    held_by.extend(obstacles(seen, archive));
     let before = seen.cluster.status.as_ref().and_then(|status| status.cleanup.as_ref()?.held_since.clone());
     let held_since = (!held_by.is_empty()).then(|| before.unwrap_or(Time(seen.now)));
     let holds = holds::declared(seen).map(|hold| HoldStatus { name: hold.name.clone(), state: state_of(hold) }).collect();
     let status = CleanupStatus { held_by, held_since, holds };
     (status != CleanupStatus::default()).then_some(status)
+}
+
+/// What the cleanup has met. A new leader cannot tell before its first review, so until then the status keeps the last findings.
+fn obstacles(seen: &Observation, archive: Option<&ArchiveReport>) -> Vec<String> {
+    if let Some(reported) = archive.and_then(|archive| archive.obstacles.as_ref()) {
+        let marked = |text: &String| if text == ArchiveReport::SLOW_CLEANUP { text.clone() } else { format!("{FOUND}{text}") };
+        return reported.iter().map(marked).collect();
+    }
+    let before = seen.cluster.status.as_ref().and_then(|status| status.cleanup.as_ref()).filter(|_| retention_millis(seen).is_some());
+    before.into_iter().flat_map(|cleanup| &cleanup.held_by).filter(|text| text.starts_with(FOUND)).cloned().collect()
 }
 
 /// Adds what keeps the floor from following the retention.

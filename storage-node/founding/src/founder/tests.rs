@@ -98,7 +98,7 @@ impl Process<'_> {
             objects: 0,
             restore_millis: None,
             floor_millis: 0,
-            obstacles: Vec::new(),
+            obstacles: None,
             removed: 0,
             backups: Vec::new(),
             problem: None,

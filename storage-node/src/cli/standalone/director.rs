@@ -70,7 +70,7 @@ impl Director {
                 None if said_ms.take().is_some() => tracing::info!("the archive works again"),
                 _ => {}
             }
-            let obstacles = report.archive.as_ref().map(|archive| archive.obstacles.clone()).unwrap_or_default();
+            let obstacles = report.archive.as_ref().and_then(|archive| archive.obstacles.clone()).unwrap_or_default();
             for obstacle in obstacles.iter().filter(|obstacle| !logged.contains(obstacle)) {
                 tracing::warn!("the cleanup of the archive is held back: {obstacle}");
             }

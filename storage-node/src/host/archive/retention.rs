@@ -140,6 +140,14 @@ impl Retaining {
         Some(work)
     }
 
+    fn finish_review(&mut self, found: Retention, obstacles: Vec<String>) {
+        // One that only moves records has not looked for obstacles.
+        if found.floor_ms > self.reviewed_ms {
+            self.obstacles.of_review = Some(obstacles);
+        }
+        (self.found, self.work) = (Some(found), None);
+    }
+
     /// How many objects this process removed.
     pub(super) fn removed(&self) -> u64 {
         self.removed
@@ -223,9 +231,9 @@ impl Archiver {
             Work::Review(review) => {
                 let calls = review.step(now_ms, event);
                 if let Some(found) = review.finished() {
-                    retaining.obstacles.of_review = review.obstacles();
+                    let obstacles = review.obstacles();
                     retaining.reviewed = review.reviewed();
-                    (retaining.found, retaining.work) = (Some(found), None);
+                    retaining.finish_review(found, obstacles);
                 }
                 calls
             }

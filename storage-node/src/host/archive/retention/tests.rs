@@ -24,3 +24,12 @@ fn a_backup_that_is_recorded_again_does_not_name_its_deleted_record() {
     assert!(matches!(retaining.begin(at, &document, false, 0), Some(Work::Sweep(..))));
     assert_eq!(retaining.next(Some(&again)).as_ref(), Some(&again));
 }
+
+#[test]
+fn only_a_review_for_a_later_floor_tells_the_obstacles() {
+    let mut retaining = Retaining { reviewed_ms: 5, ..Retaining::default() };
+    for (floor_ms, count, reported) in [(5, 0, None), (6, 1, Some(1)), (5, 0, Some(1)), (6, 0, Some(0))] {
+        retaining.finish_review(Retention { floor_ms, ..Retention::default() }, vec!["damaged".to_owned(); count]);
+        assert_eq!(retaining.obstacles(0).as_ref().map(Vec::len), reported);
+    }
+}

@@ -175,7 +175,7 @@ fn open_archive() -> ArchiveReport {
         restore_millis: None,
         // As if it had just been trimmed.
         floor_millis: Timestamp::now().as_millisecond().unsigned_abs() - 7 * 86_400_000,
-        obstacles: Vec::new(),
+        obstacles: None,
         removed: 0,
         backups: Vec::new(),
         problem: None,
