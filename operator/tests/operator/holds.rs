@@ -119,6 +119,15 @@ fn the_findings_of_a_cleanup_outlast_its_leader_until_the_next_review() {
     check(&seen, &["trim 90"], &[]);
 }
 
+#[test]
+fn a_leader_that_reports_no_records_yet_has_no_complete_backup_blamed() {
+    let mut seen = source(Vec::new());
+    seen.backups.push(yaml("{metadata: {name: old}, spec: {clusterRef: {name: orders}}}"));
+    let status = seen.backups[0].status.get_or_insert_default();
+    (status.phase, status.started_at) = (JobPhase::Complete, Some(time_of_millis(DAY_MILLIS)));
+    check(&seen, &[], &[]);
+}
+
 /// A KVRestore, and the bucket of its source.
 struct Restoring {
     fact: RestoreFact,

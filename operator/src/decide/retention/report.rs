@@ -6,7 +6,7 @@ use super::{NEEDED_AFTERWARDS_MILLIS, began, holds, is_reading, millis, needed_s
 use crate::{life::Life, observation::Observation, state::OperatorState, tables};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
-use strata_crds::{CleanupStatus, Hold, HoldState, HoldStatus, KVBackup, KVRestore, time_of_millis};
+use strata_crds::{CleanupStatus, Hold, HoldState, HoldStatus, JobPhase, KVBackup, KVRestore, time_of_millis};
 use strata_node_api::{ArchiveReport, OrderKind};
 
 /// Maximum number of restores, and of backups, that the status names.
@@ -56,7 +56,10 @@ fn tell_floor(seen: &Observation, life: &Life, archive: &ArchiveReport, retentio
     let is_older = |needed: Option<u64>| needed.is_some_and(|needed| needed < wanted);
     let restores = readers(seen).filter(|restore| is_reading(restore) || is_older(needed_since(restore, archive)));
     held_by.extend(first_few(restores.map(of_restore).collect(), "KVRestores"));
-    let backups = unrecorded(seen, life, archive).into_iter().filter(|backup| is_older(began(backup)));
+    // A new leader reports no records until it has read its cluster document back.
+    let may_be_recorded =
+        |backup: &KVBackup| archive.backups.is_empty() && backup.status.as_ref().is_some_and(|status| status.phase == JobPhase::Complete);
+    let backups = unrecorded(seen, life, archive).into_iter().filter(|backup| is_older(began(backup)) && !may_be_recorded(backup));
     held_by.extend(first_few(backups.map(of_backup).collect(), "KVBackups"));
     if let Some(split) = tables::catalog(seen).ordered_split() {
         held_by.push(format!("the split of shard {} is not in the bucket yet: see status.splits", split.parent));
