@@ -4,7 +4,7 @@ use strata_archive::{
     Place,
     format::{
         documents::{OwnedIncarnation, ParentReference},
-        layout::LifeId,
+        layout::{LifeId, ObjectId},
     },
     store::{MemoryObjects, SimulatedObjects},
 };
@@ -50,8 +50,9 @@ fn delete() -> Options {
 async fn a_removal_resumes_and_leaves_all_that_is_not_its_own() {
     let others = with_cluster(with_cluster(MemoryObjects::default(), "shop/orders/nested", None), "shop/orders-2", None);
     others.tamper(&format!("{PATH}/{ID}/notes.txt"), |_| Some("mine".into()));
-    for deletes in [1, 500, 1_103] {
+    for deletes in [1, 500, 1_104] {
         let bucket = with_cluster(others.fork(), PATH, None);
+        put(&bucket, PATH, Name::Backup(ID, ObjectId(1)), "1");
         bucket.answer(0, Request::BeginUpload { key: layout(PATH).key(Name::Cluster(ID, 1)) }).result.expect("memory takes it");
         assert!(check(&bucket, delete(), deletes, || {}).await.starts_with("the bucket failed"));
         let has = |name| bucket.peek(&layout(PATH).key(name)).is_some();
