@@ -220,7 +220,8 @@ fn go_on(
     if digests::collect(now, backup, seen, &shards, status, orders) {
         return Err(Held::Works(format!("{} of {count} shards have a digest", status.digests.len())));
     }
-    let digested = status.digests.iter().map(|digest| digest.time_millis);
+    // Kubernetes stores `status.time` in whole seconds, so a digest's time is rounded up.
+    let digested = status.digests.iter().map(|digest| digest.time_millis + (-digest.time_millis).rem_euclid(1_000));
     let last_write = status.checkpoints.iter().map(|kept| kept.last_write_millis).chain(digested).max().unwrap_or_default();
     let moment = started.max(u64::try_from(last_write).unwrap_or_default());
     let latest = of_cluster.recovery.and_then(|recovery| recovery.latest);

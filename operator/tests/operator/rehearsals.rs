@@ -45,7 +45,7 @@ fn backup_after(state: &ComparisonState, millis: u64) -> (JobPhase, usize, Optio
     }
     assert_eq!([7_000, 7_500].map(|millis| pass(millis, &mut object, &seen)), [0, 2]);
     for held in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
-        let (hlc, state) = (Hlc::from_millis(8_000), state.clone());
+        let (hlc, state) = (Hlc::from_millis(7_600), state.clone());
         held.comparison = Some(ComparisonReport { comparison: 7, index: 12, term: 6, hlc, keys: 1, expires: 0, state });
     }
     assert_eq!(pass(millis, &mut object, &seen), 0);
