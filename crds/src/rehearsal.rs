@@ -70,9 +70,9 @@ pub struct RehearsalStatus {
 pub struct RehearsalResult {
     /// Name of the KVBackup.
     pub backup: String,
-    /// Whether the backup was restored, and matched all its digests.
+    /// Whether the backup was restored, at least one shard was compared, and none differed.
     pub passed: bool,
-    /// `Passed`, `PartlyCompared` if some shards had no digest, `Damaged`, or `NoVerdict`.
+    /// `Passed`, `PartlyCompared` or `NotCompared` if some or all shards had no usable digest, `Damaged`, or `NoVerdict`.
     pub reason: String,
     /// The verdict. It names a damaged or missing object.
     pub message: String,

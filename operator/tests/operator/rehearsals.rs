@@ -74,10 +74,14 @@ fn nightly() -> KVScheduledBackup {
 }
 
 fn exited(now: Timestamp, backup: &KVBackup, code: i32) -> Progress {
+    exited_with(now, backup, code, "verdict")
+}
+
+fn exited_with(now: Timestamp, backup: &KVBackup, code: i32, verdict: &str) -> Progress {
     let (kind, start) = (if code == 0 { "Complete" } else { "Failed" }, now - Duration::from_secs(90));
     let job = yaml(&format!("status: {{startTime: '{start}', conditions: [{{type: {kind}, status: 'True'}}]}}"));
     let pod = yaml(&format!(
-        "status: {{containerStatuses: [{{name: rehearse, state: {{terminated: {{exitCode: {code}, message: verdict}}}}}}]}}"
+        "status: {{containerStatuses: [{{name: rehearse, state: {{terminated: {{exitCode: {code}, message: '{verdict}'}}}}}}]}}"
     ));
     Progress::Ended(rehearsal::result(now, backup, &job, &[pod]).expect("it has ended"))
 }
@@ -135,6 +139,16 @@ fn after_a_failure_the_next_backup_is_rehearsed_and_the_age_keeps_growing() {
         let outcome = after_days(2, |now, backup| exited(now, backup, code));
         assert_eq!(outcome.condition, format!("False {reason}: KVBackup n-20260303-0300: verdict"));
         assert_eq!((outcome.rehearsed.len(), outcome.seconds("age"), outcome.seconds("duration")), (3, Some(48 * 3_600), None));
+    }
+}
+
+#[test]
+fn only_a_rehearsal_that_compared_a_shard_resets_the_age() {
+    for (compared, condition, age_hours) in [(4, "True Passed", 47), (3, "True PartlyCompared", 47), (0, "False NotCompared", 48)] {
+        let verdict = format!("passed: restored 9 keys from 99 bytes, read 0 segments, compared {compared} of 4 shards");
+        let outcome = after_days(2, |now, backup| exited_with(now, backup, 0, &verdict));
+        assert!(outcome.condition.starts_with(condition), "{}", outcome.condition);
+        assert_eq!(outcome.seconds("age"), Some(age_hours * 3_600));
     }
 }
 

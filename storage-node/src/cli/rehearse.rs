@@ -158,6 +158,7 @@ async fn rehearse(arguments: &Arguments, settings: &config::Archive, scratch: &P
         cold += checked.segments;
     }
     let bytes = plan.file_bytes() + plan.log_bytes();
+    // The operator parses the last two numbers.
     Ok(format!("restored {keys} keys from {bytes} bytes, read {cold} segments, compared {compared} of {shards} shards"))
 }
 

@@ -120,12 +120,15 @@ pub fn result(now: Timestamp, backup: &KVBackup, job: &Job, pods: &[Pod]) -> Opt
     let exits =
         containers.filter(|container| container.name == "rehearse").filter_map(|container| container.state.as_ref()?.terminated.as_ref());
     let exit = exits.max_by_key(|exit| exit.finished_at.as_ref().map(|time| time.0));
-    let passed = end.type_ == "Complete";
-    let reason = match passed {
-        true if backup.status.as_ref().is_some_and(|status| status.digests.len() < status.checkpoints.len()) => "PartlyCompared".to_owned(),
-        true => "Passed".to_owned(),
-        false if exit.is_some_and(|exit| exit.exit_code == 1) => ErrorClass::Damaged.name(),
-        false => "NoVerdict".to_owned(),
+    let digested = backup.status.as_ref().map_or((0, 0), |status| (status.digests.len(), status.checkpoints.len()));
+    // The Job cannot use a digest that is older than its checkpoint. So its count decides, unless its pod is gone.
+    let (compared, shards) = exit.and_then(|exit| compared_shards(exit.message.as_deref()?)).unwrap_or(digested);
+    let (passed, reason) = match end.type_.as_str() {
+        "Complete" if compared >= shards => (true, "Passed".to_owned()),
+        "Complete" if compared > 0 => (true, "PartlyCompared".to_owned()),
+        "Complete" => (false, "NotCompared".to_owned()),
+        _ if exit.is_some_and(|exit| exit.exit_code == 1) => (false, ErrorClass::Damaged.name()),
+        _ => (false, "NoVerdict".to_owned()),
     };
     let message = match exit {
         // A process that was killed gave no verdict.
@@ -142,6 +145,12 @@ pub fn result(now: Timestamp, backup: &KVBackup, job: &Job, pods: &[Pod]) -> Opt
         ended_at,
         duration_seconds,
     })
+}
+
+/// The numbers of a verdict that ends like "compared 3 of 4 shards".
+fn compared_shards(verdict: &str) -> Option<(usize, usize)> {
+    let (compared, shards) = verdict.rsplit_once("compared ")?.1.strip_suffix(" shards")?.split_once(" of ")?;
+    Some((compared.parse().ok()?, shards.parse().ok()?))
 }
 
 fn shortened(message: &str) -> String {
