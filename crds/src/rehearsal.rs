@@ -39,7 +39,7 @@ pub struct Rehearsal {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub scratch_class_name: Option<String>,
-    /// Labels for the Job's pod, for example for a NetworkPolicy. The pod has none of the nodes' labels.
+    /// Labels for the Job's pod, for example for a NetworkPolicy. Those below `strata.dev/` are ignored.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pod_labels: BTreeMap<String, String>,
 }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     bucket,
-    names::{DEFAULT_REQUESTS, LABEL_CLUSTER, LABEL_REHEARSAL, Names, fingerprint},
+    names::{DEFAULT_REQUESTS, LABEL_REHEARSAL, Names, fingerprint},
     observation::Defaults,
 };
 use k8s_openapi::{
@@ -16,7 +16,8 @@ use k8s_openapi::{
         batch::v1::{Job, JobSpec, PodFailurePolicy, PodFailurePolicyOnExitCodesRequirement, PodFailurePolicyRule},
         core::v1::{
             Affinity, Container, EmptyDirVolumeSource, EphemeralVolumeSource, LocalObjectReference, PersistentVolumeClaimSpec,
-            PersistentVolumeClaimTemplate, PodSpec, PodTemplateSpec, ResourceRequirements, Volume, VolumeMount, VolumeResourceRequirements,
+            PersistentVolumeClaimTemplate, PodReadinessGate, PodSpec, PodTemplateSpec, ResourceRequirements, Volume, VolumeMount,
+            VolumeResourceRequirements,
         },
     },
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::ObjectMeta},
@@ -56,7 +57,8 @@ pub fn job_name(schedule: &KVScheduledBackup, backup: &KVBackup) -> String {
 pub fn job(schedule: &KVScheduledBackup, backup: &KVBackup, cluster: &KVCluster, store: &KVObjectStoreSpec, defaults: &Defaults) -> Job {
     let (name, rehearsal) = (job_name(schedule, backup), schedule.spec.rehearsal.clone().unwrap_or_default());
     let mut labels = rehearsal.pod_labels.clone();
-    labels.remove(LABEL_CLUSTER);
+    // These would pass the pod off as a node or a mirror.
+    labels.retain(|name, _| !name.starts_with("strata.dev/"));
     labels.insert("app.kubernetes.io/name".to_owned(), "strata-rehearsal".to_owned());
     labels.insert(LABEL_REHEARSAL.to_owned(), name.clone());
     let annotations = Some(cluster.spec.pod_template.annotations.clone());
@@ -114,6 +116,8 @@ fn pod(rehearsal: &Rehearsal, backup: &KVBackup, cluster: &KVCluster, store: &KV
         service_account_name: Some(account.unwrap_or_else(|| Names::of(cluster).account())),
         automount_service_account_token: Some(false),
         enable_service_links: Some(false),
+        // Nobody sets this condition, so a Service that selects `podLabels` sends the pod no traffic.
+        readiness_gates: Some(vec![PodReadinessGate { condition_type: "strata.dev/never-ready".to_owned() }]),
         // It has nothing to save.
         termination_grace_period_seconds: Some(1),
         security_context: Some(overlay.security_context.unwrap_or_else(pod_security)),

@@ -178,3 +178,14 @@ fn the_job_has_the_identity_of_the_nodes_and_none_of_their_labels() {
     let end = "--role-arn=role --web-identity-token-file=/etc/strata/object-store/token --virtual-host --digest=a:9:b";
     assert!(arguments.ends_with(end), "{arguments}");
 }
+
+#[test]
+fn pod_labels_make_the_job_neither_a_mirror_nor_an_endpoint() {
+    let (seen, mut schedule) = (serving(), nightly());
+    schedule.spec.rehearsal = Some(yaml("{podLabels: {app: web, strata.dev/cluster: orders, strata.dev/mirror-of: orders}}"));
+    let (object, store) = (yaml("{metadata: {name: one}, spec: {clusterRef: {name: orders}}}"), yaml("{bucket: strata, pathStyle: false}"));
+    let template = job(&schedule, &object, &seen.cluster, &store, &seen.defaults).spec.unwrap_or_default().template;
+    let labels = template.metadata.and_then(|metadata| metadata.labels).unwrap_or_default();
+    assert_eq!(Vec::from_iter(labels.into_keys()), ["app", "app.kubernetes.io/name", "strata.dev/rehearsal"]);
+    assert_eq!(template.spec.and_then(|pod| pod.readiness_gates).map(|gates| gates.len()), Some(1));
+}
