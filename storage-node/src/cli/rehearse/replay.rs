@@ -1,7 +1,7 @@
 //! Replays a shard's log, and stops at the entry of its digest to compare.
 
 use super::Failure;
-use crate::{descriptor::Applied, host};
+use crate::{agreement::LogEntry, descriptor::Applied, host};
 use std::sync::Arc;
 use strata_archive::Entry;
 use strata_base::ShardId;
@@ -41,12 +41,17 @@ impl Replay {
     }
 
     /// One write for each entry, since decoded effects take several times their size.
-    pub(super) fn apply(&mut self, entries: Vec<Entry>) -> Result<(), Failure> {
+    pub(super) fn apply(&mut self, shard: ShardId, entries: Vec<Entry>) -> Result<(), Failure> {
         for entry in entries {
             if self.digest.as_ref().is_some_and(|digest| entry.index > digest.index) {
                 self.compare_once()?;
             }
-            self.applied = host::replay(&self.tablet, self.applied, vec![entry]).map_err(Failure::of_scratch)?;
+            let (follows, payload) = (entry.index <= self.applied.index + 1, entry.payload.clone());
+            self.applied = host::replay(&self.tablet, self.applied, vec![entry]).map_err(|error| {
+                // The planner has refused the formats of newer builds.
+                let is_sound = follows && (payload.is_empty() || LogEntry::decode(payload).is_ok());
+                if is_sound { Failure::of_scratch(error) } else { Failure::Unsound(format!("shard {shard}: {error}")) }
+            })?;
         }
         Ok(())
     }
@@ -86,8 +91,17 @@ mod tests {
     fn check(index: u64, sha256: &str) -> Option<bool> {
         let digest = LiveDigest::parse(&format!("{}:{index}:{sha256}", ShardId(1))).expect("it is well formed");
         let mut replay = Replay::new(Arc::new(MemoryTablet::default()), Applied { index: 10, ..Applied::default() }, Some(digest));
-        replay.apply((11..=20).map(|index| Entry { index, term: 1, hlc: Hlc::ZERO, payload: Bytes::new() }).collect()).ok()?;
+        replay.apply(ShardId(1), (11..=20).map(|index| Entry { index, term: 1, hlc: Hlc::ZERO, payload: Bytes::new() }).collect()).ok()?;
         replay.compare_once().ok()
+    }
+
+    #[test]
+    fn an_entry_that_does_not_decode_or_follow_fails_the_backup() {
+        for (index, payload) in [(1, Bytes::from_static(&[0xfe])), (2, Bytes::new())] {
+            let mut replay = Replay::new(Arc::new(MemoryTablet::default()), Applied::default(), None);
+            let outcome = replay.apply(ShardId(1), vec![Entry { index, term: 1, hlc: Hlc::ZERO, payload }]);
+            assert!(matches!(outcome, Err(Failure::Unsound(_))), "{outcome:?}");
+        }
     }
 
     #[test]

@@ -106,7 +106,7 @@ impl Scratch {
                     FetchEffect::FilesReady { shard, files } => replay = Some(self.build(shard, &files, digest.clone())?),
                     FetchEffect::Apply { shard, entries } => {
                         let replay = replay.as_mut().expect("files are ready before entries come");
-                        replay.apply(entries)?;
+                        replay.apply(shard, entries)?;
                         done.push_back(FetchEvent::Applied { shard, index: replay.applied.index });
                     }
                     FetchEffect::ShardReady { .. } => return Ok(replay.expect("files are ready before their shard is")),
