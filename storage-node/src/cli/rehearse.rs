@@ -36,7 +36,7 @@ use strata_archive::{
     store::{ErrorClass, ObjectError},
 };
 
-/// The pause before a request or a plan is repeated.
+/// The pause before a request is repeated.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// Which backup to rehearse, and where.
@@ -56,7 +56,7 @@ pub struct Arguments {
     /// Give up after this many seconds.
     #[arg(long, default_value_t = 43_200)]
     deadline_seconds: u64,
-    /// How long to retry failures of the object store, and to wait for the record of a new backup, in seconds.
+    /// How long to retry failures of the object store, in seconds.
     #[arg(long, default_value_t = 30)]
     patience_seconds: u64,
     /// Also write the verdict to this file, such as /dev/termination-log.
@@ -162,20 +162,12 @@ async fn rehearse(arguments: &Arguments, settings: &config::Archive, scratch: &P
     Ok(format!("restored {keys} keys from {bytes} bytes, read {cold} segments, compared {compared} of {shards} shards"))
 }
 
-/// The bucket records a backup shortly after it is complete, so an unknown name is tried again.
 async fn plan_backup(reader: &BucketReader, layout: Layout, name: &str) -> Result<Plan, Failure> {
-    let deadline_ms = reader.clock.monotonic_ms().saturating_add(reader.patience_millis);
-    loop {
-        let options = Options { compares_entries: true, ..Options::default() };
-        match reader.plan(reader.stores.place(), layout.clone(), Target::Named(name.to_owned()), options).await?.0 {
-            Ok(plan) => return Ok(plan),
-            Err(PlanError::NoSuchBackup { .. }) if reader.clock.monotonic_ms() < deadline_ms => {
-                tell(&format!("waiting for the bucket to record backup {name}"));
-                pause().await;
-            }
-            Err(error @ PlanError::Level(_)) => return Err(Failure::local(error)),
-            Err(error) => return Err(Failure::Unsound(error.to_string())),
-        }
+    let options = Options { compares_entries: true, ..Options::default() };
+    match reader.plan(reader.stores.place(), layout, Target::Named(name.to_owned()), options).await?.0 {
+        Ok(plan) => Ok(plan),
+        Err(error @ PlanError::Level(_)) => Err(Failure::local(error)),
+        Err(error) => Err(Failure::Unsound(error.to_string())),
     }
 }
 
