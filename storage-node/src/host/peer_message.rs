@@ -136,6 +136,13 @@ pub enum PeerMessage {
     },
     /// Another writer has the archive's path, says the leader of the first shard. It holds until a leader says that the receiver is registered.
     Fenced(Fence),
+    /// A follower's restore would take too long without this checkpoint. It repeats this while that holds.
+    CheckpointDue {
+        /// The shard.
+        shard: ShardId,
+        /// The number of its document.
+        number: u64,
+    },
     /// The leader of a shard wants a checkpoint of the receiver's tablet.
     CheckpointAsk {
         /// The shard.

@@ -126,6 +126,7 @@ impl Placement {
             PeerMessage::ArchiveEnds { .. }
             | PeerMessage::Fenced(_)
             | PeerMessage::VolumesBehind { .. }
+            | PeerMessage::CheckpointDue { .. }
             | PeerMessage::CheckpointAsk { .. }
             | PeerMessage::CheckpointAnswer { .. } => give(MachineId::Archiver, message.of_archive(epoch)),
             PeerMessage::OfArchive { .. } => unreachable!("a message has one epoch"),

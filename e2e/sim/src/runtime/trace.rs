@@ -45,7 +45,9 @@ impl Trace {
                 PeerMessage::OfArchive { message, .. } => self.note_messages(std::slice::from_ref(&**message)),
                 PeerMessage::Fenced(fence) => self.note(*fence),
                 PeerMessage::VolumesBehind { archived_until_ms } => self.note(*archived_until_ms),
-                PeerMessage::CheckpointAsk { shard, number, .. } | PeerMessage::CheckpointAnswer { shard, number, .. } => {
+                PeerMessage::CheckpointDue { shard, number }
+                | PeerMessage::CheckpointAsk { shard, number, .. }
+                | PeerMessage::CheckpointAnswer { shard, number, .. } => {
                     self.note((shard.0, number));
                 }
                 PeerMessage::SplitMade { child, point } => self.note((child.0, point.index)),

@@ -146,6 +146,7 @@ impl Archiver {
         let is_time_to_look = cx.env.tick.is_multiple_of(limits::CHECKPOINT_LOOK_TICKS);
         if let Some(open) = self.open.as_mut().filter(|_| is_time_to_look) {
             open.checkpoints.restore_time.look(cx.shards.statuses(), self.settings.replay_threads);
+            open.checkpoints.restore_time.tell_leaders(cx, self.state.memory.epoch);
         }
         if !self.may_write_objects() || self.state.is_behind() {
             return;
@@ -197,6 +198,14 @@ impl Archiver {
         let last_ms = self.report_checkpoint(&cx.view(), shard).map_or(started_ms, |known| known.covers_millis);
         if now_ms.saturating_sub(last_ms) >= interval_ms {
             self.want_checkpoint(shard, last_ms + 1);
+        }
+    }
+
+    /// A follower needs the checkpoint of this number to bound its restore.
+    pub(super) fn note_checkpoint_due(&mut self, shard: ShardId, number: u64) {
+        if let Some(open) = self.open() {
+            let newest = open.checkpoints.restore_time.called_for.entry(shard).or_default();
+            *newest = (*newest).max(number);
         }
     }
 

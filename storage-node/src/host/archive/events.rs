@@ -114,6 +114,7 @@ impl Archiver {
             PeerMessage::ArchiveEnds { ends } => self.note_ends(ends.into_iter().collect()),
             PeerMessage::VolumesBehind { archived_until_ms } => self.volumes_are_behind(cx, archived_until_ms),
             PeerMessage::Fenced(fence) => self.open().into_iter().for_each(|open| open.told_fence = Some(fence)),
+            PeerMessage::CheckpointDue { shard, number } => self.note_checkpoint_due(shard, number),
             PeerMessage::CheckpointAsk { shard, number, min_index } => self.on_checkpoint_ask(cx, store, shard, number, min_index),
             PeerMessage::CheckpointAnswer { shard, number, answer } => self.on_checkpoint_answer(cx, store, shard, number, answer),
             PeerMessage::Gossip { life, registered, sighting, horizon, log_objects, .. } => {

@@ -65,6 +65,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
             Kind::VolumesBehind(proto::VolumesBehind { archived_until_ms, is_taken_over: None })
         }
         PeerMessage::Fenced(fence) => Kind::Fenced(proto::Fenced { is_taken_over: fence == Fence::TakenOver }),
+        PeerMessage::CheckpointDue { shard, number } => Kind::CheckpointDue(proto::CheckpointDue { shard: shard.0, number }),
         PeerMessage::CheckpointAsk { shard, number, min_index } => {
             Kind::CheckpointAsk(proto::CheckpointAsk { shard: shard.0, number, min_index })
         }
@@ -141,6 +142,7 @@ fn kind_from_wire(kind: Kind) -> Option<PeerMessage> {
             PeerMessage::Fenced(if is_taken_over { Fence::TakenOver } else { Fence::Superseded })
         }
         Kind::VolumesBehind(told) => PeerMessage::VolumesBehind { archived_until_ms: told.archived_until_ms },
+        Kind::CheckpointDue(due) => PeerMessage::CheckpointDue { shard: ShardId(due.shard), number: due.number },
         Kind::CheckpointAsk(ask) => PeerMessage::CheckpointAsk { shard: ShardId(ask.shard), number: ask.number, min_index: ask.min_index },
         Kind::CheckpointAnswer(told) => {
             PeerMessage::CheckpointAnswer { shard: ShardId(told.shard), number: told.number, answer: answer_from_wire(told.state)? }

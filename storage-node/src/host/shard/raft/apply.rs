@@ -261,6 +261,12 @@ mod tests {
     use strata_archive::restore::cost::Backlog;
     use strata_base::{Hlc, ShardId};
 
+    impl crate::host::shard::ShardLoop<()> {
+        pub(crate) fn backlog_mut(&mut self, shard: ShardId) -> &mut Backlog {
+            &mut self.replicas.get_mut(&shard).expect("it is there").backlog
+        }
+    }
+
     fn replica(leader: &mut Leader) -> &mut Replica<()> {
         leader.host.first_loop_mut().replicas.get_mut(&ShardId(1)).expect("it is there")
     }
