@@ -9,9 +9,9 @@
 //!
 //! A restored shard serves only after the first shard has published `cluster/0`. The shards of a new cluster serve at once.
 
-use super::{has_lasted, lost_shards, machines, replace_volume, tell};
+use super::{has_lasted, known, lost_shards, machines, replace_volume, tell};
 use crate::{
-    bucket::{Inquiry, Question},
+    bucket::{Finding, Inquiry, Question},
     decide::recovery,
     decision::Decision,
     life::{self, Life},
@@ -51,10 +51,14 @@ pub(in crate::decide) fn question(seen: &Observation) -> Option<Question> {
 /// Replaces the volumes of an incarnation that can never serve. Returns whether it is one: it must get no more orders.
 pub(in crate::decide) fn abandon(seen: &Observation, decision: &mut Decision) -> bool {
     let Some(stuck) = Stuck::find(seen).filter(Stuck::is_unused) else { return false };
+    if let Err(why) = lost_shards::check_silence(seen) {
+        decision.status.waiting.push(why);
+        return true;
+    }
     tell(seen, &mut decision.status, ErrorClass::ShardsLost, FINDING, "; it begins again, on new volumes");
     if let Err(why) = stuck.check_bucket() {
         decision.status.waiting.push(format!("the volumes are kept until the restore can be repeated: {why}"));
-    } else if has_lasted(seen, ErrorClass::ShardsLost, FINDING, LOSS_CONFIRMED_MILLIS) {
+    } else if has_lasted(seen, ErrorClass::ShardsLost, FINDING, LOSS_CONFIRMED_MILLIS) && !stuck.is_absence_stale() {
         // An order to join may still be on its way to a planned store.
         let is_planned = |store: StoreId| stuck.planned.iter().flat_map(|shard| &shard.members).any(|(_, planned)| *planned == store);
         let is_used =
@@ -103,8 +107,21 @@ impl<'a> Stuck<'a> {
         if self.seen.reports.values().filter_map(|report| report.archive.as_ref()).any(|archive| archive.is_published) {
             return Some(true);
         }
+        Some(self.answer()?.document.is_some())
+    }
+
+    /// Whether `cluster/0` was last seen absent before the loss was confirmed. Answers are cached for longer than that takes.
+    fn is_absence_stale(&self) -> bool {
+        let absence = self.answer().filter(|found| self.is_restore && found.document.is_none());
+        let loss = known(self.seen, ErrorClass::ShardsLost, FINDING);
+        absence
+            .zip(loss)
+            .is_some_and(|(found, loss)| found.read_at.duration_since(loss.since.0).as_millis() < i128::from(LOSS_CONFIRMED_MILLIS))
+    }
+
+    fn answer(&self) -> Option<&Finding> {
         match self.seen.answers.get(&origin::document_question(self.seen, self.life.incarnation)?)? {
-            Inquiry::Found(found) => Some(found.document.is_some()),
+            Inquiry::Found(found) => Some(found),
             Inquiry::Reading(_) => None,
         }
     }

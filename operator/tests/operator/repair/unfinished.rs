@@ -5,10 +5,11 @@ use crate::{
     decide::seen_after,
     readiness::{Change, RUNNING, ready_after},
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use strata_archive::{read::lineage::LineageError, restore::PlanError};
-use strata_base::Hlc;
+use strata_base::{Hlc, StoreId};
 use strata_crds::ClusterPhase;
+use strata_node_api::Heard;
 use strata_operator::{
     bucket::{Finding, Inquiry},
     decide::decide,
@@ -28,7 +29,7 @@ fn phases() -> [String; 4] {
     [after(1), after(2), after(3), format!("{}{FETCHED}> pass\n", after(3))]
 }
 
-fn change_findings(seen: &mut Observation, change: fn(&mut Finding)) {
+fn change_findings(seen: &mut Observation, change: impl Fn(&mut Finding)) {
     for answer in seen.answers.values_mut() {
         if let Inquiry::Found(finding) = answer {
             change(Arc::make_mut(finding));
@@ -129,5 +130,17 @@ fn a_claim_without_a_document_is_void_only_for_its_own_cluster_that_never_ran() 
         change_findings(&mut seen, |found| found.plan = Some(Err(PlanError::Lineage(LineageError::NoCluster { path: String::new() }))));
         seen.cluster.status.iter_mut().for_each(|status| status.phase = phase);
         assert_eq!(irreversible(&seen), expected, "{uid}, {phase:?}");
+    }
+}
+
+#[test]
+fn the_bucket_is_read_after_the_lost_stores_fell_silent() {
+    let [.., restored] = phases();
+    for (age_seconds, heard_millis, expected) in [(0, 20_000, "delete data-orders-a-0"), (12, 20_000, ""), (0, 100, "")] {
+        let mut seen = seen_after(&format!("{restored}{TWO_LOST}{CONFIRMED}"));
+        let read_at = seen.now - Duration::from_secs(age_seconds);
+        change_findings(&mut seen, |found| found.read_at = read_at);
+        node(&mut seen, A).heard = vec![Heard { store: StoreId(0xb1), millis_ago: heard_millis }];
+        assert_eq!(irreversible(&seen), expected, "read {age_seconds} s ago, heard {heard_millis} ms ago");
     }
 }
