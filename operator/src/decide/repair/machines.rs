@@ -12,6 +12,7 @@ use crate::{
 };
 use strata_base::planted::{Mistake, planted};
 use strata_crds::{ClusterPhase, ErrorClass, MemberState};
+use strata_node_api::NodeState;
 
 /// Why a pod will not get its volume. A node that anybody hears has one, whatever Kubernetes says.
 fn stranded<'a>(seen: &'a Observation, pod: &str) -> Option<&'a Stranded> {
@@ -67,6 +68,8 @@ pub(super) fn is_gone(seen: &Observation, pod: &str) -> bool {
 /// Whether a pod last reported an empty store, and no incarnation has been decided that it could have joined since.
 pub(in crate::decide) fn is_left_empty(seen: &Observation, pod: &str) -> bool {
     seen.cluster.status.as_ref().is_some_and(|last| last.phase == ClusterPhase::Pending)
+        // The status may be an old one that was brought back.
+        && seen.reports.iter().chain(seen.quarantined()).all(|(_, report)| report.state == NodeState::Empty)
         && seen.last_member(pod).is_some_and(|member| member.state == MemberState::Empty)
 }
 

@@ -59,7 +59,7 @@ fn lost_tables(seen: &Observation, life: &Life) -> Vec<TableId> {
 }
 
 /// The shards whose replicas on a node are damaged or stopped.
-fn unsound(report: &Report) -> impl Iterator<Item = ShardId> {
+pub(super) fn unsound(report: &Report) -> impl Iterator<Item = ShardId> {
     let stopped = report.shards.iter().filter(|replica| replica.stopped.is_some()).map(|replica| replica.shard);
     report.integrity.damaged.iter().map(|damaged| damaged.shard).chain(stopped)
 }

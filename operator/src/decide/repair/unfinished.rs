@@ -9,7 +9,7 @@
 //!
 //! A restored shard serves only after the first shard has published `cluster/0`. The shards of a new cluster serve at once.
 
-use super::{has_lasted, known, lost_shards, machines, replace_volume, tell};
+use super::{has_lasted, known, lost_shards, machines, replace_volume, tell, total_loss};
 use crate::{
     bucket::{Finding, Inquiry, Question},
     decide::recovery,
@@ -23,7 +23,7 @@ use crate::{
 };
 use std::collections::BTreeSet;
 use strata_base::{
-    Epoch, Hlc, StoreId,
+    Epoch, Hlc, IncarnationId, StoreId,
     planted::{Mistake, planted},
 };
 use strata_crds::{ClusterPhase, ErrorClass};
@@ -104,7 +104,9 @@ impl<'a> Stuck<'a> {
 
     /// None while the bucket is being read. A follower may hold a write before it hears of the publication, so its word is not enough.
     fn is_published(&self) -> Option<bool> {
-        if self.seen.reports.values().filter_map(|report| report.archive.as_ref()).any(|archive| archive.is_published) {
+        let mut archives = self.seen.reports.values().filter_map(|report| report.archive.as_ref());
+        // Shards do not wait for an archive that replaces an abandoned one.
+        if archives.any(|archive| archive.is_published || !archive.epoch.is_first()) {
             return Some(true);
         }
         Some(self.answer()?.document.is_some())
@@ -130,16 +132,30 @@ impl<'a> Stuck<'a> {
     fn is_unused(&self) -> bool {
         let seen = self.seen;
         if !self.is_restore {
-            return replicas(seen).all(|held| held.hlc == Hlc::ZERO && held.last_index <= held.applied && !may_commit(seen, held));
+            // A tablet that does not open reports no write.
+            let is_sound = seen.reports.values().all(|report| total_loss::unsound(report).next().is_none());
+            return is_sound
+                && replicas(seen).all(|held| held.hlc == Hlc::ZERO && held.last_index <= held.applied && !may_commit(seen, held));
         }
         let may_publish = replicas(seen).any(|replica| tables::is_first(replica) && may_commit(seen, replica));
         !may_publish && (self.is_published() != Some(true) || planted(Mistake::PublishedRestoreAbandoned))
+    }
+
+    /// State and status may be old ones that were brought back. Then unseen volumes belong to a later incarnation.
+    fn may_be_superseded(&self, leaves: &[IncarnationId]) -> bool {
+        let seen = self.seen;
+        let parent = seen.state().and_then(|state| state.plan.parent.as_ref()?.parse::<IncarnationId>().ok());
+        let has_moved_on = parent.is_some_and(|parent| leaves.iter().any(|leaf| *leaf != parent));
+        has_moved_on && places(seen).iter().any(|place| !seen.reports.contains_key(&place.pod))
     }
 
     /// Fetched files may be the last copy of a source that was deleted since.
     fn check_bucket(&self) -> Result<(), String> {
         match origin::bucket(self.seen, &BTreeSet::new()) {
             _ if !self.is_restore => Ok(()),
+            (BucketFact::Lineage { leaves, .. }, _) if self.may_be_superseded(&leaves) => {
+                Err("the bucket has another incarnation, whose writes the silent pods may hold".to_owned())
+            }
             (BucketFact::Lineage { .. }, _) if self.is_published().is_some() => Ok(()),
             (BucketFact::Unusable { message, .. }, _) | (_, Some((_, message))) => Err(message),
             (BucketFact::Nothing, _) => Err("its source is gone".to_owned()),

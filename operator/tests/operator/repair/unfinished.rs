@@ -3,11 +3,11 @@
 use super::{A, B, C, deleted, irreversible, node, strand};
 use crate::{
     decide::seen_after,
-    readiness::{Change, RUNNING, ready_after},
+    readiness::{Change, RUNNING, damage, ready_after},
 };
 use std::{sync::Arc, time::Duration};
 use strata_archive::{read::lineage::LineageError, restore::PlanError};
-use strata_base::{Hlc, StoreId};
+use strata_base::{Hlc, IncarnationId, StoreId};
 use strata_crds::ClusterPhase;
 use strata_node_api::Heard;
 use strata_operator::{
@@ -61,7 +61,8 @@ fn a_cluster_that_loses_a_majority_before_it_serves_begins_again() {
 fn a_volume_that_may_hold_a_write_or_the_last_copy_is_kept() {
     let [.., restored] = phases();
     let founded = format!("{EMPTY}> pass\n> pass\n> pass\n");
-    let cases: [(&str, Change, ClusterPhase); 7] = [
+    let cases: [(&str, Change, ClusterPhase); 8] = [
+        (&founded, |seen| damage(seen, A), ClusterPhase::Running),
         (&restored, |seen| node(seen, A).archive.iter_mut().for_each(|archive| archive.is_published = true), ClusterPhase::Running),
         (&restored, |seen| change_findings(seen, |found| found.document = Some(String::new())), ClusterPhase::Running),
         (&restored, |seen| change_findings(seen, |found| found.plan = None), ClusterPhase::Restoring),
@@ -142,5 +143,25 @@ fn the_bucket_is_read_after_the_lost_stores_fell_silent() {
         change_findings(&mut seen, |found| found.read_at = read_at);
         node(&mut seen, A).heard = vec![Heard { store: StoreId(0xb1), millis_ago: heard_millis }];
         assert_eq!(irreversible(&seen), expected, "read {age_seconds} s ago, heard {heard_millis} ms ago");
+    }
+}
+
+#[test]
+fn an_old_status_deletes_no_volume_that_was_used_since() {
+    let [_, _, fetching, restored] = phases();
+    let mut abandoned = seen_after(&format!("{restored}{TWO_LOST}{CONFIRMED}"));
+    node(&mut abandoned, A).archive.iter_mut().for_each(|archive| archive.epoch.0 = 1);
+
+    let mut superseded = seen_after(&fetching);
+    superseded.answers = seen_after(&format!("{fetching}{TWO_LOST}> look")).answers;
+    change_findings(&mut superseded, |found| found.plan.iter_mut().flatten().for_each(|plan| plan.parent.incarnation = IncarnationId(8)));
+    [A, B, C].into_iter().for_each(|pod| strand(&mut superseded, pod, deleted()));
+
+    let mut founded = seen_after(&format!("{ARCHIVE}bucket Dns\n{EMPTY}> pass\npod orders-a-0 belongs a1 7"));
+    [B, C].into_iter().for_each(|pod| strand(&mut founded, pod, deleted()));
+
+    for (nth, mut seen) in [abandoned, superseded, founded].into_iter().enumerate() {
+        (0..3).for_each(|_| drop(ready_after(&mut seen, 10)));
+        assert!(!irreversible(&seen).contains("delete"), "case {nth}");
     }
 }
