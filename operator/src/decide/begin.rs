@@ -159,6 +159,11 @@ pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
             status.phase = ClusterPhase::Refused;
             status::problem(seen, status, ErrorClass::NothingToRestore, message.to_owned(), false);
         }
+        // The phase stays, since it remembers that there was data.
+        Bootstrap::Initialise if seen.starting_phase() == Some(ClusterPhase::Restoring) => {
+            let message = "the archive that was being restored is gone: bring it back, or recreate the KVCluster to start empty";
+            status::problem(seen, status, ErrorClass::NothingToRestore, message.to_owned(), true);
+        }
         Bootstrap::Initialise => initialise(seen, decision),
     }
 }

@@ -1,6 +1,6 @@
 //! Volumes, machines and the operator's state are lost before a cluster has run.
 
-use super::{A, B, C, deleted, irreversible, node, strand};
+use super::{A, B, C, deleted, irreversible, node, said, strand};
 use crate::{
     decide::seen_after,
     readiness::{Change, RUNNING, damage, ready_after},
@@ -8,7 +8,7 @@ use crate::{
 use std::{sync::Arc, time::Duration};
 use strata_archive::{read::lineage::LineageError, restore::PlanError};
 use strata_base::{Hlc, IncarnationId, StoreId};
-use strata_crds::ClusterPhase;
+use strata_crds::{ClusterPhase, ErrorClass};
 use strata_node_api::Heard;
 use strata_operator::{
     bucket::{Finding, Inquiry},
@@ -164,4 +164,14 @@ fn an_old_status_deletes_no_volume_that_was_used_since() {
         (0..3).for_each(|_| drop(ready_after(&mut seen, 10)));
         assert!(!irreversible(&seen).contains("delete"), "case {nth}");
     }
+}
+
+#[test]
+fn a_restore_never_begins_again_as_an_empty_cluster() {
+    let [_, _, fetching, _] = phases();
+    let mut seen = seen_after(&format!("{fetching}{TWO_LOST}pod orders-a-0 holds a2"));
+    seen.answers = seen_after(&format!("archive\n{EMPTY}> look")).answers;
+    ready_after(&mut seen, 1);
+    assert_eq!(irreversible(&seen), "");
+    assert!(said(&seen, ErrorClass::NothingToRestore).contains("being restored is gone"));
 }
