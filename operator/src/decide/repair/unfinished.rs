@@ -27,7 +27,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_node_api::{MemberRole, NodeState, ShardReport, ShardRole};
+use strata_node_api::{MemberRole, NodeState, Report, ShardReport, ShardRole};
 use strata_planner::{PlannedShard, bootstrap::BucketFact};
 
 const FINDING: &str = "the cluster lost too many volumes, or its plan, before it served";
@@ -85,7 +85,10 @@ pub(in crate::decide) fn hand_over(seen: &Observation, epoch: Epoch, decision: &
 impl<'a> Stuck<'a> {
     /// None while any volume is unknown: silent, quarantined, or of another incarnation.
     fn find(seen: &'a Observation) -> Option<Stuck<'a>> {
-        let (life, is_restore) = (Life::last_known(seen)?, seen.starting_phase()? == ClusterPhase::Restoring);
+        let (life, is_restore) = match Life::last_known(seen) {
+            Some(life) => (life, seen.starting_phase()? == ClusterPhase::Restoring),
+            None => (orphaned_fetch(seen)?, true),
+        };
         let is_known = |pod: &String| match seen.reports.get(pod) {
             Some(report) => report.state == NodeState::Empty || life::ours(seen, &life).any(|(ours, _)| ours == pod),
             // Only of a restore does the bucket tell that an unseen volume has no writes.
@@ -162,6 +165,16 @@ impl<'a> Stuck<'a> {
             _ => Err("the bucket is being read".to_owned()),
         }
     }
+}
+
+/// The restore of a deleted KVCluster, if no volume has a replica yet. It does not go on, since the new manifest may name another target.
+fn orphaned_fetch(seen: &Observation) -> Option<Life> {
+    let is_bare = |report: &Report| report.shards.is_empty() && report.integrity.damaged.is_empty();
+    let has_claim = |report: &Report| report.archive.as_ref().is_some_and(|archive| archive.unpublished.is_some());
+    let fetching = seen.reports.values().find(|report| report.restore.is_some() || has_claim(report))?;
+    let NodeState::Member { cluster, incarnation } = fetching.state.clone() else { return None };
+    let are_all_bare = places(seen).iter().all(|place| seen.reports.get(&place.pod).is_some_and(is_bare));
+    (are_all_bare && seen.cluster.spec.archive.is_some()).then_some(Life { cluster, incarnation })
 }
 
 fn replicas(seen: &Observation) -> impl Iterator<Item = &ShardReport> {

@@ -175,3 +175,15 @@ fn a_restore_never_begins_again_as_an_empty_cluster() {
     assert_eq!(irreversible(&seen), "");
     assert!(said(&seen, ErrorClass::NothingToRestore).contains("being restored is gone"));
 }
+
+#[test]
+fn a_cluster_that_is_recreated_during_the_fetch_begins_again() {
+    let [_, _, fetching, created] = phases();
+    for (before, deletions) in [(format!("{fetching}{FETCHED}"), 3), (format!("{created}{TWO_LOST}"), 0)] {
+        let mut seen = seen_after(&before);
+        seen.answers = seen_after(&format!("{before}{TWO_LOST}> look")).answers;
+        (seen.state, seen.cluster.status) = (Ok(None), None);
+        (0..2).for_each(|_| drop(ready_after(&mut seen, 10)));
+        assert_eq!(irreversible(&seen).matches("delete").count(), deletions, "{before}");
+    }
+}
