@@ -4,7 +4,7 @@ use super::{add_archive, epoch::hold_epoch, repair::unfinished, restore_plan, st
 use crate::{
     bucket::{PlannedRestore, Question},
     decision::{Act, Decision},
-    life::Life,
+    life::{self, Life},
     limits::{OUTLINED_STATE_BYTES_MAX, SILENT_SECONDS_MAX},
     names::fingerprint,
     observation::Observation,
@@ -18,10 +18,10 @@ use std::{
     time::Duration,
 };
 use strata_archive::format::documents::{Document, ParentReference, TableDocument};
-use strata_base::{FeatureLevel, IncarnationId, SlotRange};
+use strata_base::{FeatureLevel, IncarnationId, SlotRange, StoreId};
 use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, KVObjectStoreSpec, Slots};
 use strata_founding::{Beginning, STANDALONE, first_document, gaps};
-use strata_node_api::{NodeState, Report};
+use strata_node_api::{NodeState, Report, ShardReport};
 use strata_planner::{
     PlannedShard, Policy,
     bootstrap::{self, Bootstrap, BootstrapRefusal, BootstrapView, BootstrapWait, BucketFact},
@@ -98,7 +98,7 @@ pub(super) fn without_state(seen: &Observation, decision: &mut Decision) {
             Err(waiting) => return decision.status.waiting.push(waiting.to_owned()),
         }
     }
-    if !unfinished::abandon(seen, decision) {
+    if !unfinished::abandon(seen, decision) && !resume_founding(seen, decision) {
         begin(seen, decision);
     }
 }
@@ -276,15 +276,50 @@ fn initialise(seen: &Observation, decision: &mut Decision) {
     if !are_nodes_able(seen, decision) {
         return;
     }
-    let cluster = seen.cluster.metadata.uid.clone().unwrap_or_default();
     let incarnation = new_incarnation(seen);
+    if let Some(planned) = first_shards(seen, decision, incarnation) {
+        found_cluster(seen, decision, incarnation, &planned);
+    }
+}
+
+/// Plans a founding again that lost its state while replicas were being created: the same stores give the same plan. Returns whether it did.
+fn resume_founding(seen: &Observation, decision: &mut Decision) -> bool {
+    let is_own = |life: &Life| Some(&life.cluster) == seen.cluster.metadata.uid.as_ref();
+    let Some(life) = Life::last_known(seen).filter(is_own) else { return false };
+    let is_here = |store: StoreId| seen.reports.values().any(|report| report.store == store);
+    // A shard that was lost with its stores, or does not open, must not be created again.
+    let is_intact = |report: &Report| report.integrity.damaged.is_empty() && report.heard.iter().all(|heard| is_here(heard.store));
+    let are_all_intact = life::ours(seen, &life).filter(|(_, report)| is_intact(report)).count() == places(seen).len();
+    let never_ran = seen.starting_phase() == Some(ClusterPhase::Creating) && tables::catalog(seen).version == 0;
+    if !never_ran || !are_all_intact || matches!(choose(seen, BucketFact::Reading), Bootstrap::Adopt { .. }) {
+        return false;
+    }
+    let Some(planned) = first_shards(seen, decision, life.incarnation) else { return false };
+    let is_planned = |held: &ShardReport| {
+        let members: BTreeSet<_> = held.members.iter().map(|member| (member.peer, member.store)).collect();
+        let same = planned.iter().find(|shard| (shard.shard, shard.slots) == (held.shard, held.slots));
+        held.needs_source.is_none() && same.is_some_and(|shard| members == shard.members.iter().copied().collect::<BTreeSet<_>>())
+    };
+    let mut created = seen.reports.values().flat_map(|report| &report.shards).filter(|held| !held.members.is_empty());
+    let is_same_plan = created.all(is_planned);
+    if is_same_plan {
+        found_cluster(seen, decision, life.incarnation, &planned);
+    }
+    is_same_plan
+}
+
+fn first_shards(seen: &Observation, decision: &mut Decision, incarnation: IncarnationId) -> Option<Vec<PlannedShard>> {
     let shards = seen.cluster.spec.shards.clamp(1, i32::from(strata_base::SLOT_COUNT)) as u16;
     let slots = SlotRange::of_table(shards, seen.cluster.spec.slots == Slots::One);
-    let Some(planned) = placed(seen, decision, incarnation, &TableDocument::default(), slots) else { return };
-    let mut plan = view::to_persisted(&planned);
+    placed(seen, decision, incarnation, &TableDocument::default(), slots)
+}
+
+fn found_cluster(seen: &Observation, decision: &mut Decision, incarnation: IncarnationId, planned: &[PlannedShard]) {
+    let cluster = seen.cluster.metadata.uid.clone().unwrap_or_default();
+    let mut plan = view::to_persisted(planned);
     plan.feature_level = super::versions::first_level(seen);
     if seen.cluster.spec.archive.is_some() {
-        plan.document = Some(document(seen, &cluster, incarnation, None, &planned));
+        plan.document = Some(document(seen, &cluster, incarnation, None, planned));
         plan.continues = origin::has_unused_claim(seen);
     }
     decision.status.phase = ClusterPhase::Creating;

@@ -13,6 +13,7 @@ use strata_node_api::Heard;
 use strata_operator::{
     bucket::{Finding, Inquiry},
     decide::decide,
+    decision::Act,
     observation::Observation,
     state::PersistedPlan,
 };
@@ -186,4 +187,21 @@ fn a_cluster_that_is_recreated_during_the_fetch_begins_again() {
         (0..2).for_each(|_| drop(ready_after(&mut seen, 10)));
         assert_eq!(irreversible(&seen).matches("delete").count(), deletions, "{before}");
     }
+}
+
+#[test]
+fn a_founding_that_loses_its_state_between_two_shards_goes_on() {
+    let mut seen = seen_after(&format!("{EMPTY}> pass\n> pass\n> pass"));
+    let old = seen.state().map(|state| (state.incarnation, state.plan.clone()));
+    let persisted = |seen: &Observation| {
+        decide(seen)
+            .acts
+            .into_iter()
+            .find_map(|act| if let Act::Persist(state) = act { Some((state.incarnation, state.plan)) } else { None })
+    };
+    seen.state = Ok(None);
+    seen.reports.values_mut().for_each(|report| report.shards.truncate(1));
+    assert_eq!(persisted(&seen), old);
+    node(&mut seen, C).store = StoreId(0xc2);
+    assert_eq!(persisted(&seen), None, "other stores give another plan");
 }
