@@ -7,7 +7,7 @@ use crate::{
 };
 use std::{sync::Arc, time::Duration};
 use strata_archive::{read::lineage::LineageError, restore::PlanError};
-use strata_base::{Hlc, IncarnationId, StoreId};
+use strata_base::{FeatureLevel, Hlc, IncarnationId, StoreId};
 use strata_crds::{ClusterPhase, ErrorClass};
 use strata_node_api::Heard;
 use strata_operator::{
@@ -204,4 +204,21 @@ fn a_founding_that_loses_its_state_between_two_shards_goes_on() {
     assert_eq!(persisted(&seen), old);
     node(&mut seen, C).store = StoreId(0xc2);
     assert_eq!(persisted(&seen), None, "other stores give another plan");
+}
+
+#[test]
+fn a_later_shard_without_a_majority_is_recovered_only_before_publication() {
+    let [.., restored] = phases();
+    let mut seen = seen_after(&format!("{restored}shard 1 leaderless 9000"));
+    seen.answers = seen_after(&format!("{restored}{TWO_LOST}> look")).answers;
+    [B, C].into_iter().for_each(|pod| node(&mut seen, pod).shards.truncate(1));
+    let survivor = node(&mut seen, A);
+    survivor.shards[1].members.iter_mut().filter(|member| member.store != StoreId(0xa1)).for_each(|member| member.store.0 += 8);
+    let catalog = &mut survivor.tables.get_or_insert_default().catalog;
+    (catalog.version, catalog.feature_level) = (1, FeatureLevel::FORCED_RECOVERY);
+    // The plan still names B and C, which must not create the shard again.
+    [B, C].into_iter().for_each(|pod| node(&mut seen, pod).restore = None);
+    assert_eq!(irreversible(&seen), "ban on orders-a-0, ban on orders-b-0, ban on orders-c-0");
+    change_findings(&mut seen, |found| found.document = Some(String::new()));
+    assert_eq!((irreversible(&seen), decide(&seen).status.phase), (String::new(), ClusterPhase::Running));
 }
