@@ -33,7 +33,7 @@ fn recovery(seen: &mut Observation, floor_millis: u64) -> RecoveryStatus {
 #[test]
 fn an_adopted_cluster_is_restorable_from_its_adoption_or_its_floor() {
     let mut seen = adopted();
-    for (floor_millis, expected) in [(0, 20_000), (5_000, 5_000), (0, 5_000), (30_000, 30_000)] {
+    for (floor_millis, expected) in [(0, 20_000), (5_000, 5_000), (0, 5_000), (30_000, 30_000), (30_400, 31_000)] {
         assert_eq!(recovery(&mut seen, floor_millis).earliest, Some(time_of_millis(expected)));
     }
 }

@@ -48,7 +48,7 @@ pub(in crate::decide) fn earliest(seen: &Observation, life: &Life, parts: &Parts
     let cuts = document.shards.iter().filter_map(|shard| Some(shard.origin?.cut.hlc.millis()));
     let restored_ms = cuts.max().map(|cut_ms| cut_ms.max(document.tables_changed_ms(u64::MAX)));
     let start = restored_ms.or(document.added_at().map(|added| added.millis())).map(rounded_up);
-    [known, start, (floor_ms > 0).then(|| time_of_millis(floor_ms))].into_iter().flatten().max_by_key(|time| time.0)
+    [known, start, (floor_ms > 0).then(|| rounded_up(floor_ms))].into_iter().flatten().max_by_key(|time| time.0)
 }
 
 /// One sentence for each gap, the newest first. Only the leader that left a gap reports it, so the status keeps it until `earliest` has passed its end.
