@@ -99,7 +99,9 @@ pub(super) fn is_rolling_out(seen: &Observation) -> bool {
 
 /// The first document, with the tables and the feature level of now; none until the first shard's leader and every slot are reported.
 pub(super) fn document(seen: &Observation, life: &Life, epoch: ArchiveEpoch) -> Option<ClusterDocument> {
-    leaders(seen, life).find(|leader| tables::is_first(leader))?;
+    // A survivor cannot recover from an archive that is lost, so a new one must not wait for it to lead.
+    let survivors = survivors(seen, life).filter(|_| !epoch.is_first());
+    leaders(seen, life).chain(survivors).find(|held| tables::is_first(held))?;
     let (catalog, reported) = (tables::catalog(seen), view::view(seen, life, Epoch(0), Vec::new()).shards);
     let members = |id: ShardId| {
         let voters = reported.iter().filter(|shard| shard.shard == id).flat_map(ShardView::voters);
@@ -147,6 +149,11 @@ fn table_document(table: &Table, now_ms: u64) -> TableDocument {
 
 fn leaders<'a>(seen: &'a Observation, life: &Life) -> impl Iterator<Item = &'a ShardReport> {
     life::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|held| held.role == ShardRole::Leader)
+}
+
+/// The replicas that wait for a forced recovery.
+pub(super) fn survivors<'a>(seen: &'a Observation, life: &Life) -> impl Iterator<Item = &'a ShardReport> {
+    life::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|held| held.survivor.is_some())
 }
 
 /// Says why the first document is not persisted yet. `found` is what the bucket holds at the path.

@@ -4,6 +4,7 @@ use crate::decide::seen_after;
 use std::sync::Arc;
 use strata_archive::format::layout::{Layout, LifeId, Name, ObjectId};
 use strata_base::ShardId;
+use strata_node_api::{ShardRole, Survivor};
 use strata_operator::{
     bucket::{Ask, Finding, Inquiry, Question},
     decide::decide,
@@ -57,4 +58,15 @@ fn a_new_archive_begins_once_and_no_promise_of_the_old_one_counts() {
     let status = decide(&seen).status;
     assert_eq!((status.adding_archive, status.recovery), (Some(strata_crds::AddingArchive::Uploading), None));
     assert!(!begins(&seen, &[]));
+}
+
+#[test]
+fn a_new_archive_begins_without_a_leader_only_for_a_forced_recovery() {
+    let mut seen = abandoned("");
+    for survivor in [None, Some(Survivor { last_term: 6, is_chosen: true, failure: None, hole: None })] {
+        for held in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
+            (held.role, held.leader, held.survivor) = (ShardRole::Follower, None, survivor.clone());
+        }
+        assert_eq!(begins(&seen, &[]), survivor.is_some());
+    }
 }

@@ -95,13 +95,18 @@ fn first_document(seen: &Observation, life: &Life) -> Result<ClusterDocument, He
     if !life::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published)) {
         return Err(Held::Until("a node reports the archive that is abandoned"));
     }
-    match seen.answers.get(&question(seen, life).ok_or(Held::Until("every node has restarted with the new settings"))?) {
+    let restarted = match add_archive::survivors(seen, life).next() {
+        Some(_) => "every node has restarted with the new settings; a lost quorum stops the rollout, so delete the outdated pods",
+        None => "every node has restarted with the new settings",
+    };
+    match seen.answers.get(&question(seen, life).ok_or(Held::Until(restarted))?) {
         Some(Inquiry::Found(found)) => check_path(seen, &found.keys)?,
         Some(Inquiry::Reading(Some(error))) => return Err(Held::Refused(crate::bucket::class_of(error), error.message.clone())),
         Some(Inquiry::Reading(None)) | None => return Err(Held::Until("the bucket has been read")),
     }
     let epoch = u32::try_from(seen.now.as_second()).unwrap_or_default().max(current_epoch(seen, life).0.saturating_add(1));
-    add_archive::document(seen, life, ArchiveEpoch(epoch)).ok_or(Held::Until("the first shard has a leader, and all shards report"))
+    add_archive::document(seen, life, ArchiveEpoch(epoch))
+        .ok_or(Held::Until("all shards report, and the first one has a leader or its stores are declared lost"))
 }
 
 /// A level takes effect only once the archive records it. So here it is enough that it is declared, and that every node supports it.

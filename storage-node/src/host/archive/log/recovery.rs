@@ -76,7 +76,7 @@ impl Round {
     fn begin_fetch<T>(&mut self, cx: &mut ArchiveContext<'_, T>, memory_bytes: u64) {
         let Some(mut tail) = self.reader.finished().cloned() else { return };
         if tail.cluster.is_none() && cx.node.identity.is_published {
-            return self.fail(cx, &"the bucket does not hold the archive of this cluster: correct its KVObjectStore".to_owned());
+            return self.fail(cx, &"the bucket does not hold the archive of this cluster: correct its KVObjectStore, or set spec.archive.abandon if the archive is lost".to_owned());
         }
         tail.shards.values_mut().filter(|_| planted(Mistake::RecoveryWithoutTail)).for_each(|shard| shard.log.steps.clear());
         self.fetch = Some(Fetch::of_log(tail.shards.values().map(|shard| &shard.log)).within(memory_bytes));
