@@ -42,7 +42,7 @@ pub(super) fn begin(seen: &Observation) -> KVClusterStatus {
         observed_generation: seen.cluster.metadata.generation.unwrap_or_default(),
         phase: old.phase,
         volume_size: volumes::size(seen),
-        tiering: tiering(seen),
+        tiering: super::archive::abandon::known_cold_values(seen, tiering(seen)),
         members: members(seen),
         nodes: i32::try_from(seen.pods.len()).unwrap_or(i32::MAX),
         nodes_ready: Some(format!("{}/{}", ready(seen), seen.cluster.spec.nodes)),

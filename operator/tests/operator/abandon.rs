@@ -70,3 +70,22 @@ fn a_new_archive_begins_without_a_leader_only_for_a_forced_recovery() {
         assert_eq!(begins(&seen, &[]), survivor.is_some());
     }
 }
+
+#[test]
+fn cold_values_must_be_copied_or_given_up_also_without_spec_tiering() {
+    for is_declared in [true, false] {
+        let mut seen = abandoned("");
+        if is_declared {
+            seen.cluster.spec.tiering = Some(strata_crds::Tiering::default());
+        } else {
+            seen.cluster.status.get_or_insert_default().tiering.get_or_insert_default().cold_keys = 1;
+            // No leader counts them in this pass.
+            seen.cluster.status = Some(decide(&seen).status);
+        }
+        let incarnation = seen.state().expect("it has begun").incarnation;
+        assert!(!begins(&seen, &[]));
+        assert!(begins(&seen, &[Name::Segment(incarnation, ShardId(1), 0, ObjectId(1))]));
+        seen.cluster.spec.archive.as_mut().expect("it has one").abandon_cold_values = Some(true);
+        assert!(begins(&seen, &[]));
+    }
+}

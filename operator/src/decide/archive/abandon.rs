@@ -22,7 +22,7 @@ use strata_archive::format::{
     layout::{Layout, Name},
 };
 use strata_base::{ArchiveEpoch, FeatureLevel};
-use strata_crds::{ClusterPhase, ErrorClass, KVBackupStatus, KVClusterStatus};
+use strata_crds::{ClusterPhase, ErrorClass, KVBackupStatus, KVClusterStatus, TieringStatus};
 
 /// Why the new archive does not begin.
 enum Held {
@@ -134,13 +134,29 @@ fn check_path(seen: &Observation, keys: &[String]) -> Result<(), Held> {
         return Err(Held::Refused(ErrorClass::BucketInUse, message));
     }
     let accepts_loss = seen.cluster.spec.archive.as_ref().is_some_and(|archive| archive.abandon_cold_values == Some(true));
-    if seen.cluster.spec.tiering.is_some() && segments.is_empty() && !accepts_loss {
+    if (seen.cluster.spec.tiering.is_some() || last_cold_values(seen).is_some()) && segments.is_empty() && !accepts_loss {
         let message = format!(
             "cold values are only in the old archive; copy its folders */seg/ to {path}, or set spec.archive.abandonColdValues if there are none left"
         );
         return Err(Held::Refused(ErrorClass::ReferenceMissing, message));
     }
     Ok(())
+}
+
+/// Cold values outlast `spec.tiering`, and a restore inherits them.
+fn last_cold_values(seen: &Observation) -> Option<&TieringStatus> {
+    seen.cluster.status.as_ref()?.tiering.as_ref().filter(|last| last.cold_keys > 0)
+}
+
+/// The cold values for the status. A leader counts them only while it archives, and they must not be forgotten just when the archive is lost.
+pub(crate) fn known_cold_values(seen: &Observation, counted: Option<TieringStatus>) -> Option<TieringStatus> {
+    let mut archives = seen.reports.values().map(|report| report.archive.as_ref());
+    let can_count =
+        !seen.reports.is_empty() && archives.all(|archive| archive.is_some_and(|own| own.is_registered && own.problem.is_none()));
+    if can_count || counted.as_ref().is_some_and(|now| now.cold_keys > 0) {
+        return counted;
+    }
+    last_cold_values(seen).cloned().or(counted)
 }
 
 /// Says how far a declaration is. Returns whether the new archive is about to begin.
