@@ -39,7 +39,7 @@ fn a_new_archive_needs_the_right_id_and_a_path_with_nothing_but_segments() {
     }
     seen.cluster.spec.archive.as_mut().expect("it has one").abandon = Some("true".to_owned());
     assert!(!begins(&seen, &[]));
-    let remedy = format!("spec.archive.abandon to \"{incarnation}\"");
+    let remedy = format!("spec.archive.abandon to \"{incarnation}\": its value \"true\" does not name");
     assert!(decide(&seen).status.problems.iter().any(|problem| problem.message.contains(&remedy)));
 }
 

@@ -65,7 +65,13 @@ pub(crate) fn is_backup_abandoned(backup: &KVBackupStatus, epoch: ArchiveEpoch) 
 
 /// The sentence that ends a problem from which a new archive is a way out.
 pub(super) fn remedy(seen: &Observation, life: &Life) -> String {
-    format!("To keep these volumes and begin a new archive at an empty path instead, set spec.archive.abandon to \"{}\"", id(seen, life))
+    let id = id(seen, life);
+    let remedy = format!("To keep these volumes and begin a new archive at an empty path instead, set spec.archive.abandon to \"{id}\"");
+    match seen.cluster.spec.archive.as_ref().and_then(|archive| archive.abandon.as_ref()) {
+        Some(named) if *named == id => "spec.archive.abandon gives this archive up, so this ends when the new one begins".to_owned(),
+        Some(named) => format!("{remedy}: its value \"{named}\" does not name this archive"),
+        None => remedy,
+    }
 }
 
 pub(super) fn question(seen: &Observation, life: &Life) -> Option<Question> {
