@@ -120,6 +120,7 @@ pub const FORMATS: &[Format] = &[
             "storage-node/archive/testdata/format/v1/cluster.json",
             "storage-node/archive/testdata/format/v1/cluster_checked.json",
             "storage-node/archive/testdata/format/v1/cluster_earlier.json",
+            "storage-node/archive/testdata/format/v1/cluster_epoch.json",
             "storage-node/archive/testdata/format/v1/cluster_trimmed.json",
             "storage-node/archive/testdata/format/v1/cluster_backup_line.json",
         ],

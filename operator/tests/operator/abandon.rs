@@ -2,8 +2,11 @@
 
 use crate::decide::seen_after;
 use std::sync::Arc;
-use strata_archive::format::layout::{Layout, LifeId, Name, ObjectId};
-use strata_base::ShardId;
+use strata_archive::format::{
+    documents::{ClusterDocument, Document},
+    layout::{Layout, LifeId, Name, ObjectId},
+};
+use strata_base::{ArchiveEpoch, ShardId};
 use strata_node_api::{ShardRole, Survivor};
 use strata_operator::{
     bucket::{Ask, Finding, Inquiry, Question},
@@ -16,6 +19,17 @@ use strata_operator::{
 fn abandoned(more: &str) -> Observation {
     let founded = "archive\npod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n".to_owned() + &"> pass\n".repeat(6);
     seen_after(&format!("{founded}pod orders-a-0 archives failing ArchiveMissing\n> pass\n> pass\narchive abandoned\n{more}"))
+}
+
+/// The same cluster with an archive that began at this second.
+pub fn in_epoch(seen: &Observation, second: u32) -> Observation {
+    let (mut seen, epoch) = (seen.clone(), ArchiveEpoch(second));
+    seen.reports.values_mut().flat_map(|report| &mut report.archive).for_each(|archive| archive.epoch = epoch);
+    let text = seen.state.iter_mut().flatten().find_map(|state| state.plan.document.as_mut()).expect("it archives");
+    let mut document = ClusterDocument::decode(text.as_bytes()).expect("it is a document");
+    document.set_archive_epoch(epoch);
+    *text = String::from_utf8_lossy(&document.encode()).into_owned();
+    seen
 }
 
 /// Whether a new archive begins if the path holds these objects.
@@ -88,4 +102,14 @@ fn cold_values_must_be_copied_or_given_up_also_without_spec_tiering() {
         seen.cluster.spec.archive.as_mut().expect("it has one").abandon_cold_values = Some(true);
         assert!(begins(&seen, &[]));
     }
+}
+
+#[test]
+fn adopted_volumes_begin_a_new_archive_in_an_empty_bucket() {
+    let adopted = "archive\npod orders-a-0 belongs a1 7\npod orders-b-0 belongs b1 7\npod orders-c-0 belongs c1 7\n";
+    let mut seen =
+        seen_after(&format!("{adopted}pod orders-a-0 archives failing ArchiveMissing\n{}archive abandoned", "> pass\n".repeat(6)));
+    assert!(begins(&seen, &[]));
+    seen.cluster.spec.archive.as_mut().expect("it has one").abandon = None;
+    assert!(!begins(&seen, &[]));
 }

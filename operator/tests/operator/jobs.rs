@@ -427,6 +427,9 @@ fn a_backup_holds_the_floor_until_it_is_recorded_and_is_released_only_if_it_was_
     seen.backups = vec![backup_of(Some(complete.clone()))];
     assert_eq!(retention_orders(&seen, None), ["record 7400", "trim 5000"], "status.time has lost its milliseconds");
     assert_eq!(retention_orders(&seen, Some(&uid)), ["trim 90000"]);
+    for (epoch, expected) in [(4, vec!["record 7400", "trim 5000"]), (5, vec!["trim 90000"])] {
+        assert_eq!(retention_orders(&crate::abandon::in_epoch(&seen, epoch), None), expected, "an abandoned archive keeps its backups");
+    }
     seen.backups = vec![backup_of(Some(KVBackupStatus { phase: JobPhase::Failed, ..complete }))];
     assert_eq!(retention_orders(&seen, None), ["trim 90000"], "one that failed holds nothing");
 

@@ -71,6 +71,14 @@ mod tests {
     use crate::format::documents::{ClusterDocument, Document};
 
     #[test]
+    fn the_fixture_of_a_new_archive_opens() {
+        let fixture = include_bytes!("../../../testdata/format/v1/cluster_epoch.json");
+        let document = ClusterDocument::decode(fixture).expect("it opens");
+        assert_eq!(document.encode(), fixture.as_slice());
+        assert_eq!((document.archive_epoch().0, document.added_at().is_some()), (1_700_000_000, true));
+    }
+
+    #[test]
     fn the_fixture_with_an_earlier_incarnation_opens() {
         let fixture = include_bytes!("../../../testdata/format/v1/cluster_earlier.json");
         let document = ClusterDocument::decode(fixture).expect("it opens");
