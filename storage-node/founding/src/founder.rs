@@ -202,6 +202,10 @@ impl Founder {
     }
 
     fn publish(&mut self, now_ms: u64, report: &Report) -> Result<Option<String>, String> {
+        let epoch = self.founding.as_ref().map(|founding| founding.first.archive_epoch()).unwrap_or_default();
+        if report.archive.as_ref().map(|archive| archive.epoch).unwrap_or_default() < epoch {
+            return Ok(Some("closing the abandoned archive".to_owned()));
+        }
         let archive = report.archive.as_ref().ok_or("the node has not opened its archive: see the log above")?;
         if archive.is_published || (self.settings.serves_unarchived && !self.is_restored()) {
             return Ok(None);

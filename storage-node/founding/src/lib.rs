@@ -12,6 +12,7 @@
 //!
 //! Not done here, and why: no placement, credentials or status. Only the operator has those.
 
+mod abandon;
 mod decide;
 mod document;
 mod founder;
@@ -20,6 +21,7 @@ pub mod orders;
 mod planned;
 mod record;
 
+pub use abandon::successor;
 pub use decide::{Decision, Finding, Folder, Wish, decide, is_current};
 pub use document::{BEGINNING, Beginning, first_document};
 pub use founder::{Founder, Settings, Step};

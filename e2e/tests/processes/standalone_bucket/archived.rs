@@ -188,3 +188,27 @@ fn a_clean_stop_archives_the_last_write_and_a_copy_keeps_the_stored_password() -
         copy.expect(&[("AUTH secret", "OK"), ("GET last", "2")]).await
     })
 }
+
+#[test]
+fn a_folder_whose_bucket_is_gone_begins_a_new_archive() -> Result<(), Failure> {
+    play_archived("a_folder_whose_bucket_is_gone_begins_a_new_archive", Options::one_node(1), async |scene, ground| {
+        let (parent, other) = (scene.cluster.folder(), Ground::start(scene.seed).await?);
+        let (mut node, mut look) = (Site::new(parent, "node")?, Site::new(parent, "look")?);
+        node.start(&bucket(ground, "--path alone")).await?;
+        node.expect(&[("SET old 1", "OK"), ARCHIVED]).await?;
+        node.ward = None;
+        copy(&ground.store.object("alone"), &other.store.object("used"))?;
+        ground.proxy.set_mode(Mode::Refuse);
+
+        node.refuses(&bucket(&other, "--path alone --abandon alone"), &["names the old path"]).await?;
+        node.refuses(&bucket(&other, "--path anew --abandon mistyped"), &["is archived", "--path alone"]).await?;
+        node.refuses(&bucket(&other, "--path used --abandon alone"), &["is not empty"]).await?;
+        for count in ["1", "2"] {
+            node.start(&bucket(&other, "--path anew --abandon alone")).await?;
+            node.expect(&[("INCR count", count), ARCHIVED]).await?;
+        }
+        ground.proxy.set_mode(Mode::Pass);
+        look.start(&bucket(&other, "--from anew")).await?;
+        look.expect(&[("GET old", "1"), ("GET count", "2")]).await
+    })
+}

@@ -99,6 +99,9 @@ pub struct Arguments {
     /// Start although the bucket lacks this folder's archive, holds a newer one, or has another owner; writes are then not archived
     #[arg(long, help_heading = BUCKET)]
     serve_unarchived: bool,
+    /// Give up this folder's archive at OLD_PATH, and begin a new one at --path, which must be another, empty path. Nothing is deleted
+    #[arg(long, value_name = "OLD_PATH", help_heading = BUCKET, conflicts_with = "serve_unarchived")]
+    pub(super) abandon: Option<String>,
     /// How long to retry failures of the bucket before the start fails, in seconds
     #[arg(long, value_name = "SECONDS", help_heading = BUCKET, default_value_t = 30)]
     patience_seconds: u64,
@@ -131,6 +134,9 @@ impl Arguments {
         }
         if !is_archived && (self.retention.is_some() || self.serve_unarchived) {
             return Err("--retention and --serve-unarchived are for a node that archives: add --path".into());
+        }
+        if self.abandon.is_some() && (!is_archived || self.abandon.as_deref() == self.bucket.path()) {
+            return Err("--abandon names the old path: name another one for the new archive with --path".into());
         }
         match self.from.as_deref().or(self.bucket.path()) {
             Some(path) => {

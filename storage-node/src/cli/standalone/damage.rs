@@ -175,7 +175,12 @@ fn describe_loss(disk: &Disk, salvage: &Salvage, shards: &[Descriptor], bucket_l
 
 /// The identity of the folder without an archive. If its own is lost, the tablets name the store.
 fn salvaged_identity(disk: &Disk, founding: Option<&Founding>, shards_found: usize) -> Option<Identity> {
-    let mut identity = Identity { archive: serde_json::Value::Null, is_published: false, ..disk.identity.clone() };
+    let mut identity = Identity {
+        archive: serde_json::Value::Null,
+        archive_epoch: strata_base::ArchiveEpoch(0),
+        is_published: false,
+        ..disk.identity.clone()
+    };
     let scratch = founding.filter(|founding| founding.is_scratch());
     if disk.survey.identity_damage.is_some() {
         let (_, store) = *disk.survey.tablets.values().find_map(|tablet| tablet.state.as_ref()?.1.stores.first())?;

@@ -14,12 +14,14 @@ use crate::{
 };
 use std::{path::Path, time::Duration};
 use strata_archive::{
+    Call, CallId,
     format::{documents::Document, layout::Layout},
     restore::Options,
+    store::{Request, Response},
 };
 use strata_base::{FeatureLevel, IncarnationId, TableId};
 use strata_engine::{identity::Identity, small_file};
-use strata_founding::{Beginning, Decision, Finding, Folder, Founding, PlannedRestore, Role, Wish, decide, gaps};
+use strata_founding::{Beginning, Decision, Finding, Folder, Founding, PlannedRestore, Role, Wish, decide, gaps, successor};
 use tokio::time::timeout;
 
 /// A data folder that a node may start on.
@@ -44,7 +46,12 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
     let folder =
         old.as_ref().map_or_else(|| Ok(Folder { name: data.display().to_string(), ..Folder::default() }), |disk| inspect(data, disk))?;
     let (clock, mut finding) = (SystemClock::start(), None);
+    let next = arguments.abandon.as_ref().zip(wish.as_ref()).and_then(|(old, wish)| successor(old, wish, &folder, clock.now().wall_ms));
+    let is_published = folder.is_published && next.is_none();
     let (mut founding, beginning) = loop {
+        if next.is_some() {
+            break (next, None);
+        }
         match (decide(wish.as_ref(), &folder, finding.as_ref(), clock.now().wall_ms)?, &wish) {
             (Decision::Plain, _) | (Decision::Read, None) => break (None, None),
             (Decision::Read, Some(wish)) => finding = Some(read_bucket(config, &wish.role, arguments.settings().patience_ms).await?),
@@ -79,8 +86,9 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
         announce(wish, beginning);
         founding = Some(Founding::new(wish, store, incarnation, beginning, current.unwrap_or(level), shards));
     }
-    let (is_new, has_moved) = (founding != folder.founding, founding != folder.founding && folder.is_published);
+    let (is_new, has_moved) = (founding != folder.founding, founding != folder.founding && is_published);
     if let Some(founding) = founding.as_ref().filter(|_| is_new && !has_moved) {
+        check_successor(config, founding, level).await?;
         store_founding(data, founding)?;
     }
     // These are stored together with the membership, so a first start that is interrupted leaves no folder that counts as an old one.
@@ -103,7 +111,28 @@ fn inspect(data: &Path, disk: &Disk) -> Result<Folder, Failure> {
         return Err(format!("{} is that of another data folder: put the right one back", path.display()).into());
     }
     let (has_joined, has_claim) = (identity.membership.is_some(), !identity.archive.is_null());
-    Ok(Folder { name: data.display().to_string(), founding, has_joined, has_claim, is_published: identity.is_published })
+    // After a crash, the identity may still describe an abandoned archive.
+    let is_published = identity.is_published && founding.as_ref().is_none_or(|own| own.first.archive_epoch() == identity.archive_epoch);
+    Ok(Folder { name: data.display().to_string(), founding, has_joined, has_claim, is_published })
+}
+
+/// An archive that replaces another has the same incarnation, so it would take any remains of that one for its own.
+async fn check_successor(config: &Config, founding: &Founding, level: FeatureLevel) -> Result<(), Failure> {
+    let Some(archive) = config.archive.as_ref().filter(|_| !founding.first.archive_epoch().is_first()) else { return Ok(()) };
+    let (needed, path) = (FeatureLevel::NEW_ARCHIVES, &archive.path);
+    if level < needed {
+        return Err(format!("a new archive needs feature level {needed}: add --feature-level {needed}").into());
+    }
+    let stores = ObjectStores::read_only(archive, tokio::runtime::Handle::current());
+    let request = Request::List { prefix: Layout::new(path.as_str())?.prefix(), after: None };
+    match stores.ask(Call { id: CallId(0), place: stores.place(), request }).await {
+        Ok(Response::Page { objects, .. }) if objects.is_empty() => {
+            tracing::warn!("beginning a new archive at {path}: it can be restored once the first checkpoint is uploaded");
+            Ok(())
+        }
+        Ok(_) => Err(format!("{path} is not empty: choose another --path for the new archive").into()),
+        Err(error) => Err(format!("cannot list {path}: {error}; check --endpoint, --bucket and the credentials").into()),
+    }
 }
 
 /// Opens a folder that held nothing before the bucket was read.
