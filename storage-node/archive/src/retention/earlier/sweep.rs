@@ -88,8 +88,8 @@ impl Pass {
     ) {
         let mut tiered = Vec::new();
         for (id, found) in earlier {
-            // The review has named the obstacle.
-            if found.remains.is_none() || described(found).is_err() {
+            // The review has named the obstacle. Remains that a former owner agreed may lack the origin of a later restore.
+            if found.remains.is_none() || origins.unknown.contains_key(id) || described(found).is_err() {
                 continue;
             }
             match Roots::read(&self.source(*id), found, None).await {

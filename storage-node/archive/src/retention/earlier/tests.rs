@@ -238,3 +238,19 @@ fn without_a_retention_the_document_does_not_grow_with_loads() {
     model.check();
     assert!(model.now.document.ended_tables().is_none() && model.now.document.tables.len() == 3 && model.ratio() < 1.2);
 }
+
+#[test]
+fn an_origin_stays_that_the_former_owner_released_during_the_restore() {
+    let mut model = restored_from_a_backup();
+    model.run(12, true);
+    let origin = model.backups["new"].clone();
+    for remains in model.now.document.retention.get_or_insert_default().earlier.values_mut() {
+        remains.backups.remove(&origin.ms);
+    }
+    model.publish();
+    model.restore(&origin);
+    model.run(1, true);
+    model.bytes(origin.needs().map(|name| layout().key(name)));
+    model.run(12, true);
+    assert_eq!(model.obstacles, Vec::<String>::new());
+}
