@@ -30,14 +30,15 @@ pub struct RowDecoder {
     pub of_frame: fn(&[u8]) -> Option<SegmentRow>,
 }
 
-/// The last state of each row of one incarnation: a child may need what its parent detached. Each backup has rows of its own, under its moment.
+/// The last state of each row of each shard: the child of a restore or a split may need what its parent detached.
+/// Each backup has rows of its own, under its moment.
 #[derive(Debug, Default)]
-pub(super) struct Rows(BTreeMap<(Option<u64>, Name), SegmentRow>);
+pub(super) struct Rows(BTreeMap<(Option<u64>, ShardId, Name), SegmentRow>);
 
 impl Rows {
-    pub(super) fn add(&mut self, backup_ms: Option<u64>, rows: impl Iterator<Item = SegmentRow>) {
+    pub(super) fn add(&mut self, backup_ms: Option<u64>, shard: ShardId, rows: impl Iterator<Item = SegmentRow>) {
         for row in rows {
-            let known = self.0.entry((backup_ms, row.name)).or_insert(row);
+            let known = self.0.entry((backup_ms, shard, row.name)).or_insert(row);
             known.detached = known.detached.max(row.detached);
         }
     }
@@ -56,4 +57,24 @@ pub(super) fn kept_after(found: &IncarnationSurvey, shard: ShardId, oldest: Opti
     }
     let is_trimmed = found.newest().and_then(|newest| newest.retention.as_ref()).is_some_and(|kept| kept.checkpoints.contains_key(&shard));
     if is_trimmed { oldest.unwrap_or(u64::MAX) } else { 0 }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::layout::ObjectId;
+    use strata_base::IncarnationId;
+
+    #[test]
+    fn a_segment_is_needed_until_both_halves_of_a_split_have_detached_it() {
+        let (parent, child) = (ShardId(1), ShardId(2));
+        let attached = SegmentRow { name: Name::Segment(IncarnationId(1), parent, 1, ObjectId(1)), size: 1, detached: Hlc::ZERO };
+        let detached = SegmentRow { detached: Hlc::from_millis(1_000), ..attached };
+        for (of_child, needed) in [(attached, vec![attached]), (detached, Vec::new())] {
+            let mut rows = Rows::default();
+            rows.add(None, parent, [attached, detached].into_iter());
+            rows.add(None, child, [attached, of_child].into_iter());
+            assert_eq!(rows.needed(2_000), needed);
+        }
+    }
 }

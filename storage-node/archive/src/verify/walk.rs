@@ -151,7 +151,7 @@ impl<'a> Walk<'a> {
             };
             let read = self.source.client.read(&self.source.at.place, Request::get(self.source.key(file.name)), decode).await;
             let rows = read.whole().unwrap_or_default();
-            needed_by.into_iter().for_each(|backup_ms| self.rows.add(backup_ms, rows.iter().copied()));
+            needed_by.into_iter().for_each(|backup_ms| self.rows.add(backup_ms, shard, rows.iter().copied()));
         }
         let files = document.files.iter().map(|file| Expected::of_file(&self.source, file)).collect();
         self.check_new(files).await;
@@ -205,7 +205,7 @@ impl<'a> Walk<'a> {
                     |backup: &&Backup| entry.hlc.millis() <= backup.time_ms && base_of(backup).is_some_and(|base| base < entry.index);
                 let backups = self.found.backups().iter().filter(replays).map(|backup| Some(backup.time_ms));
                 for backup_ms in backups.chain((entry.index > after).then_some(None)) {
-                    self.rows.add(backup_ms, rows.iter().copied());
+                    self.rows.add(backup_ms, run.shard, rows.iter().copied());
                 }
             }
         }
