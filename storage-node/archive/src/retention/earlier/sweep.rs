@@ -103,7 +103,7 @@ impl Pass {
         if tiered.is_empty() {
             return;
         }
-        match self.segments(origins).await {
+        match self.segments(origins, &tiered).await {
             Ok(segments) => {
                 for id in tiered {
                     outcome.removed += self.delete(id, |name| segments.is_garbage(earlier[&id], name)).await;
@@ -155,8 +155,8 @@ impl Pass {
         removed
     }
 
-    /// Asks every incarnation of the path, the owner included.
-    async fn segments(&self, origins: &Origins) -> Result<Segments, String> {
+    /// Asks every incarnation of the path, the owner included, for the segments of the `swept` ones.
+    async fn segments(&self, origins: &Origins, swept: &[IncarnationId]) -> Result<Segments, String> {
         if let Some(why) = origins.unknown.values().next() {
             return Err(why.clone());
         }
@@ -164,7 +164,13 @@ impl Pass {
         for (at, found) in &self.lineage.incarnations {
             let (source, id) = (Source::new(&self.client, at.clone()), at.incarnation);
             let roots = Roots::read(&source, found, origins.pins.get(&id)).await.map_err(|why| format!("incarnation {id}: {why}"))?;
+            let mut asked = BTreeSet::new();
             for (shard, number) in roots.bases {
+                // A shard's first base names all that its later ones inherit, unless a forced recovery has undone entries.
+                let is_linear = found.newest().and_then(|newest| newest.shard(shard)).is_some_and(|shard| shard.forks.is_empty());
+                if !asked.insert(shard) && is_linear && !swept.contains(&id) {
+                    continue;
+                }
                 let base = read_base(&source, shard, number).await?;
                 if let Some(rows) = self.rows_of_base(&source, &base).await? {
                     segments.add_base(found, &base, &rows);

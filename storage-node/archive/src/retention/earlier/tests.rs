@@ -2,6 +2,7 @@
 
 mod model;
 
+use super::EarlierTrim;
 use crate::{
     format::{
         documents::{Document, ShardDocument},
@@ -9,7 +10,7 @@ use crate::{
     },
     restore::{Options, Plan, Planner, Target},
     story::restore,
-    testing::{layout, owner, place},
+    testing::{at, layout, owner, place},
     verify::{Depth, Verifier},
 };
 use model::{DAY_MS, DECODER, Model, RETENTION_DAYS, State};
@@ -253,4 +254,24 @@ fn an_origin_stays_that_the_former_owner_released_during_the_restore() {
     model.bytes(origin.needs().map(|name| layout().key(name)));
     model.run(12, true);
     assert_eq!(model.obstacles, Vec::<String>::new());
+}
+
+#[test]
+fn a_pass_reads_no_more_checkpoints_as_the_owner_makes_backups() {
+    let mut model = restored_from_a_backup();
+    model.run(12, true);
+    let mut counts = BTreeSet::new();
+    for day in 0..3 {
+        model.back_up(&format!("day-{day}"));
+        model.run(1, true);
+        let (mut trim, mut reads) = (EarlierTrim::new(at(2), model.now.document.clone(), model.orders.clone(), model.now.ms, DECODER), 0);
+        model.serve(|event| {
+            let calls = trim.step(0, event);
+            reads += calls.iter().filter(|call| matches!(layout().parse(call.request.key()), Ok(Name::Checkpoint(..)))).count();
+            calls
+        });
+        counts.insert(reads);
+    }
+    assert!(counts.len() == 1 && !counts.contains(&0), "{counts:?}");
+    model.check();
 }
