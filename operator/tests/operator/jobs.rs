@@ -447,9 +447,8 @@ fn a_backup_holds_the_floor_until_it_is_recorded_and_is_released_only_if_it_was_
 
 #[test]
 fn earlier_incarnations_are_trimmed_on_request_at_level_8_once_nothing_is_fetched() {
-    for (is_asked, level, is_fetching, spared) in
-        [(true, 8, false, Some(1)), (false, 8, false, None), (true, 7, false, None), (true, 8, true, None)]
-    {
+    for case in ["trimmed", "not asked", "level 7", "fetching", "named by a restore"] {
+        let (is_asked, level, is_fetching) = (case != "not asked", if case == "level 7" { 7 } else { 8 }, case == "fetching");
         let mut seen = serving();
         seen.now = at(2 * 86_400_000);
         let spec = seen.cluster.spec.archive.as_mut().expect("it archives");
@@ -461,12 +460,16 @@ fn earlier_incarnations_are_trimmed_on_request_at_level_8_once_nothing_is_fetche
             report.archive.iter_mut().for_each(|archive| archive.claim = ClaimState::Taken);
         }
         let incarnation = Some("00000000000abcde".to_owned());
+        seen.restores.extend(asked("NewCluster", "{type: Latest}", "").0.found);
+        seen.restores[0].metadata.creation_timestamp = Some(time_of_millis(2 * 86_400_000));
+        seen.restores[0].spec.source.path = "shop/orders".to_owned();
+        seen.restores[0].spec.source.incarnation = incarnation.clone().filter(|_| case == "named by a restore");
         seen.backups = vec![backup_of(Some(KVBackupStatus { phase: JobPhase::Complete, incarnation, ..KVBackupStatus::default() }))];
         let ordered = decide(&seen).acts.into_iter().find_map(|act| {
             let Act::Order { order, .. } = act else { return None };
             if let OrderKind::TrimArchive { earlier_except, .. } = order.order { Some(earlier_except.map(|ids| ids.len())) } else { None }
         });
-        assert_eq!(ordered, Some(spared));
+        assert_eq!(ordered, Some((case == "trimmed").then_some(1)), "{case}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Whether the retention applies to what was archived before the cluster's last restore.
 
-use super::is_record_of;
+use super::{is_record_of, readers};
 use crate::{observation::Observation, tables};
 use std::collections::BTreeSet;
 use strata_base::{FeatureLevel, IncarnationId};
@@ -13,6 +13,10 @@ pub(super) fn spared(seen: &Observation, archive: &ArchiveReport) -> Option<BTre
     // Until then a replica may fetch files of an earlier incarnation.
     let is_independent = status.phase == ClusterPhase::Running && status.depends_on_source.is_none();
     if !spec.trim_earlier_incarnations || !is_independent || tables::catalog(seen).feature_level < FeatureLevel::EARLIER_INCARNATIONS {
+        return None;
+    }
+    // The last state of an earlier incarnation expires under a floor that is older than the restore which waits for it.
+    if readers(seen).any(|restore| restore.spec.source.incarnation.is_some()) {
         return None;
     }
     let unrecorded = seen.backups.iter().filter(|backup| !archive.backups.iter().any(|record| is_record_of(record, backup)));
