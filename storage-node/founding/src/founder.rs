@@ -11,7 +11,7 @@ use crate::{
     Founding, Role, STANDALONE, limits, orders,
     record::{lone_shard, lone_slots},
 };
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_archive::{
     format::documents::Document,
     limits::{BEAT_PERIOD_MS, BEAT_PERIODS_WATCHED},
@@ -29,6 +29,8 @@ pub struct Settings {
     pub patience_ms: u64,
     /// How long states stay restorable, in milliseconds; none: for ever.
     pub retention_ms: Option<u64>,
+    /// Whether the retention applies to the earlier incarnations of the path, too.
+    pub trims_earlier: bool,
     /// Whether a folder with data serves although it cannot be archived.
     pub serves_unarchived: bool,
     /// The number of shards of a folder without a founding; 0 counts as 1.
@@ -148,7 +150,9 @@ impl Founder {
         let (retention_millis, archive) = (self.settings.retention_ms?, report.archive.as_ref()?);
         let before_millis = now_ms.saturating_sub(retention_millis);
         let is_due = archive.claim == ClaimState::Taken && before_millis > archive.floor_millis;
-        is_due.then(|| OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis, earlier_except: None })
+        let is_independent = report.shards.iter().all(|shard| shard.needs_source.is_none());
+        let earlier_except = (self.settings.trims_earlier && is_independent).then(BTreeSet::new);
+        is_due.then(|| OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis, earlier_except })
     }
 
     fn claim(&self, report: &Report) -> Option<OrderKind> {

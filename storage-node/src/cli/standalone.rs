@@ -39,6 +39,7 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
     let (plain, cluster) = (listen("--port", config.listen.plain)?, listen("--cluster-port", config.listen.cluster)?);
     let (plain_at, cluster_at) = (plain.local_addr()?, cluster.local_addr()?);
     let Opened { disk, incarnation, founding, has_moved, level, shards } = folder::open(arguments, &config, &sizes).await?;
+    arguments.check_level(level)?;
     // A loop without a shard would only tick.
     let replicas = founding.as_ref().map_or(shards.into(), |founding| founding.first.shards.len());
     if replicas < sizes.loops {

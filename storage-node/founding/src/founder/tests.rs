@@ -5,10 +5,10 @@ use crate::{
     Decision, Finding, Folder, Moment, decide,
     decide::tests::{OWN, STORE, archive, nothing, wish},
 };
-use std::collections::BTreeSet;
 use strata_base::FeatureLevel;
 
-const SETTINGS: Settings = Settings { patience_ms: 5_000, retention_ms: Some(60_000), serves_unarchived: false, shards: 1 };
+const SETTINGS: Settings =
+    Settings { patience_ms: 5_000, retention_ms: Some(60_000), trims_earlier: false, serves_unarchived: false, shards: 1 };
 
 /// What survives a kill.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -231,4 +231,15 @@ fn the_archive_is_trimmed_only_by_a_retention() {
     let report = Process { disk: &mut disk, restore: None }.report();
     let order = OrderKind::TrimArchive { before_millis: 40_000, keep: BTreeMap::new(), retention_millis: 60_000, earlier_except: None };
     assert_eq!([kept.trim(100_000, &report), trimmed.trim(50_000, &report), trimmed.trim(100_000, &report)], [None, None, Some(order)]);
+}
+
+#[test]
+fn earlier_incarnations_are_trimmed_on_request_once_no_shard_needs_them() {
+    let mut disk = Disk::default();
+    start(&mut disk, &(Role::Archived, nothing()), 0, 99);
+    let asked = founder(&disk, Settings { trims_earlier: true, ..SETTINGS });
+    let mut report = Process { disk: &mut disk, restore: None }.report();
+    assert!(matches!(asked.trim(100_000, &report), Some(OrderKind::TrimArchive { earlier_except: Some(_), .. })));
+    report.shards[0].needs_source = Some(strata_node_api::SourceNeed::Checkpoint);
+    assert!(matches!(asked.trim(100_000, &report), Some(OrderKind::TrimArchive { earlier_except: None, .. })));
 }

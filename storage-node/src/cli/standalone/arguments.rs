@@ -96,6 +96,9 @@ pub struct Arguments {
     /// Delete from the archive what only restores to older states need, such as 168h or 7d; at least 24h [default: delete nothing]
     #[arg(long, value_name = "PERIOD", help_heading = BUCKET, value_parser = parse_retention)]
     retention: Option<u64>,
+    /// Apply --retention also to what was archived before the folder was last restored; needs feature level 8
+    #[arg(long, help_heading = BUCKET, requires = "retention", conflicts_with = "from")]
+    trim_earlier_incarnations: bool,
     /// Start although the bucket lacks this folder's archive, holds a newer one, or has another owner; writes are then not archived
     #[arg(long, help_heading = BUCKET)]
     serve_unarchived: bool,
@@ -156,9 +159,24 @@ impl Arguments {
         Some(Wish { role, archive: ArchivePlace { store: endpoint, bucket, path } })
     }
 
+    /// Refuses a flag that would do nothing at the folder's level.
+    pub(super) fn check_level(&self, level: FeatureLevel) -> Result<(), Failure> {
+        let needed = FeatureLevel::EARLIER_INCARNATIONS;
+        if self.trim_earlier_incarnations && level < needed {
+            return Err(format!("--trim-earlier-incarnations needs feature level {needed}: add --feature-level {needed}").into());
+        }
+        Ok(())
+    }
+
     pub(super) fn settings(&self) -> Settings {
         let patience_ms = self.patience_seconds.saturating_mul(1_000);
-        Settings { patience_ms, retention_ms: self.retention, serves_unarchived: self.serve_unarchived, shards: self.shards.unwrap_or(1) }
+        Settings {
+            patience_ms,
+            retention_ms: self.retention,
+            trims_earlier: self.trim_earlier_incarnations,
+            serves_unarchived: self.serve_unarchived,
+            shards: self.shards.unwrap_or(1),
+        }
     }
 }
 
@@ -231,6 +249,15 @@ mod tests {
             assert_eq!(wish_of(&format!("{STORE} {flags}")), Ok(Some(Wish { role, archive: archive.clone() })));
         }
         assert_eq!(wish_of(""), Ok(None));
+    }
+
+    #[test]
+    fn trimming_earlier_incarnations_needs_a_retention_and_its_level() {
+        assert!(wish_of(&format!("{STORE} --path p --trim-earlier-incarnations")).is_err_and(|why| why.contains("--retention")));
+        let line = format!("strata-node {STORE} --path p --retention 7d --trim-earlier-incarnations");
+        let flags = Line::try_parse_from(line.split_whitespace()).expect("the flags fit").standalone;
+        assert!(flags.settings().trims_earlier);
+        assert_eq!([7, 8].map(|level| flags.check_level(FeatureLevel(level)).is_ok()), [false, true]);
     }
 
     #[test]
