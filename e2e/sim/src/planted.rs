@@ -91,12 +91,18 @@ impl Planted {
         self == Planted::Rule(Mistake::AbandonedPositionsKept)
     }
 
+    /// Whether it can only show where an earlier incarnation is trimmed.
+    pub fn needs_earlier_trim(self) -> bool {
+        self == Planted::Rule(Mistake::EarlierBackupRemoved)
+    }
+
     /// Whether it can only show where operators look after the cluster.
     pub fn needs_operators(self) -> bool {
         use Mistake::{AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated};
         let of_operators = [AddedFromEmpty, BudgetOpen, EpochIgnored, EpochShared, JoinsTheDead, MinorityAdopted, RolloutUngated];
         self == Planted::BlindWrites
             || self.needs_new_archive()
+            || self.needs_earlier_trim()
             || self.needs_repair()
             || self.needs_recovery()
             || self.needs_table()
@@ -219,6 +225,7 @@ impl Planted {
         ];
         matches!(self, Planted::PromisesTooMuch | Planted::CopyArchives | Planted::Rule(Mistake::FeedGap | Mistake::TaskOfOtherTerm))
             || self.needs_new_archive()
+            || self.needs_earlier_trim()
             || self.needs_second_cluster()
             || matches!(self.rule(), Some(Mistake::ArchiveAwaitsClocks | Mistake::JoinedStoresKept | Mistake::PublishedRestoreAbandoned))
             || self.needs_archived_splits()

@@ -24,6 +24,10 @@ pub struct Counts {
     pub agreed: u64,
     /// Uploads of segments that succeeded, and those that failed.
     pub segment_uploads: (u64, u64),
+    /// Requests to delete a log object of an earlier incarnation that succeeded.
+    pub earlier_deletions: u64,
+    /// Backups of earlier incarnations that were restored at the end.
+    pub earlier_backups: u64,
     /// Processes that ended.
     pub crashes: u64,
     /// Machines that were drained with their disks.

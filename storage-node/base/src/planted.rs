@@ -171,6 +171,8 @@ mistakes! {
     BackupLogRemoved = "backup-log-removed",
     /// A review changes the record of a backup, and the next document still names the old object.
     BackupRecordStale = "backup-record-stale",
+    /// The checkpoints of an earlier incarnation are removed, whatever its backups need.
+    EarlierBackupRemoved = "earlier-backup-removed",
     /// Segments are removed by the floor alone, whatever backups need.
     BackupSegmentsRemoved = "backup-segments-removed",
     /// A walk forgets what its earlier turns met, so a segment that keys need counts as garbage.

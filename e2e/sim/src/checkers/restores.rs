@@ -20,6 +20,7 @@ use std::{
 };
 use strata_archive::{
     format::{
+        documents::{ClusterDocument, Document},
         layout::Name,
         log_object::{self, LogPlace},
     },
@@ -72,6 +73,28 @@ pub(crate) fn check_backups(cx: &Context, cluster: &Cluster, kept: BTreeMap<u64,
         if let Some(whole) = whole.ok().filter(|whole| whole.shards.iter().all(|shard| shard.gap.is_none())) {
             let judged = check_backup(bucket.store.inner(), now_ms, backup_at(until_ms).name, &whole);
             judged.map_err(|why| Check::Bucket.says(format!("the backup of {until_ms} ms cannot be restored: {why}")))?;
+        }
+    }
+    Ok(())
+}
+
+/// Each backup of the parent restores as if its successor had trimmed nothing. Nobody releases them.
+pub(crate) fn check_earlier_backups(cx: &mut Context, cluster: &Cluster) -> Result<(), Violation> {
+    let Some(bucket) = cluster.bucket.as_ref().filter(|_| cx.options.sweeps_earlier) else { return Ok(()) };
+    let (store, now_ms) = (bucket.store.inner(), cx.now() / MILLI);
+    let Some(parent) = bucket.first.parent.as_ref().and_then(|parent| newest_document(store, parent.incarnation)) else { return Ok(()) };
+    let untrimmed = store.undeleted();
+    for key in untrimmed.keys().iter().filter(|key| matches!(layout().parse(key), Ok(Name::Cluster(of, _)) if of != parent.incarnation)) {
+        untrimmed.tamper(key, |bytes| Some(ClusterDocument { retention: None, ..ClusterDocument::decode(&bytes?).ok()? }.encode()));
+    }
+    for backup in parent.backups() {
+        let whole = plan_from(&untrimmed, now_ms, Target::Named(backup.name.clone()));
+        if whole.as_ref().is_ok_and(|whole| whole.shards.iter().all(|shard| shard.gap.is_none())) {
+            let trimmed = plan_from(store, now_ms, Target::Named(backup.name.clone()));
+            check_trimmed(backup.time_ms, &trimmed, &whole)?;
+            let restored = trimmed.iter().flat_map(|plan| &plan.shards).try_for_each(|shard| restore(store, shard).map(drop));
+            restored.map_err(|why| Check::Bucket.says(format!("the parent's backup {} cannot be restored: {why}", backup.name)))?;
+            cx.counts.earlier_backups += 1;
         }
     }
     Ok(())

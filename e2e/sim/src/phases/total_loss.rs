@@ -78,6 +78,7 @@ pub(super) fn play(sim: &mut Simulation, losses: &[Loss]) -> Result<(), Violatio
         }
         sim.cluster.bucket.iter_mut().for_each(Bucket::mend);
         settle::converge(sim, sim.cx.now())?;
+        restores::check_earlier_backups(&mut sim.cx, &sim.cluster)?;
     }
     Ok(())
 }

@@ -9,10 +9,11 @@ mod swarm;
 mod upkeep;
 
 use super::{
+    fault::{Loss, Work},
     options::{ArchiveBound, CommandBound, LONG_PLEDGE_MILLIS, Options},
     run::Run,
 };
-use crate::planted::Planted;
+use crate::{planted::Planted, time::SECOND};
 use fastrand::Rng;
 use swarm::{draw_faults, draw_losses};
 
@@ -81,6 +82,19 @@ impl Run {
         options.account_bytes = hardware::account_bytes(seed, has_bucket).filter(|_| planted.is_none());
         super::setback::draw(&options, &mut losses, planted, &mut root.fork());
         faults.sort_by_key(|timed| timed.at_micros);
-        Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: run_seed, seeds: 1, options, faults, losses }
+        let run =
+            Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: run_seed, seeds: 1, options, faults, losses };
+        if has_bucket && planted.is_some_and(Planted::needs_earlier_trim) { run.outliving_its_parent() } else { run }
+    }
+
+    /// Turns a run with operators and a bucket into one that is restored once, and then works until the lost incarnation has expired.
+    #[must_use]
+    pub fn outliving_its_parent(mut self) -> Run {
+        let options = &mut self.options;
+        (options.sweeps_earlier, options.retention_millis, options.cold_after_millis) = (true, Some(2_000), None);
+        (options.starts_at_newest_level, options.has_table) = (options.operator.is_some(), false);
+        (options.is_lost_amid, options.loses_quorum, options.disaster, options.adds_archive_micros) = (false, false, None, None);
+        let work = Some(Work { micros: 20 * SECOND, faults: Vec::new() });
+        Run { losses: vec![Loss { work, ..Loss::default() }], ..self }
     }
 }

@@ -70,6 +70,9 @@ pub struct Options {
     /// For how long every moment must stay restorable, in milliseconds, where not all of them do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_millis: Option<u64>,
+    /// Whether the floor moves in long steps after a restore, so that earlier incarnations are swept in between. Their backups are then checked.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sweeps_earlier: bool,
     /// Whether restores serve before all files have arrived.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub attach_first: bool,
@@ -344,6 +347,7 @@ impl Options {
             value_bytes: None,
             cold_after_millis: None,
             retention_millis: None,
+            sweeps_earlier: false,
             attach_first: false,
             reads_followers: false,
             operator: None,

@@ -13,6 +13,7 @@ use crate::{
 };
 use strata_archive::{
     Answered, Call,
+    format::layout::Name,
     store::{Request, SimulatedObjects},
 };
 use strata_node::host::Event;
@@ -41,6 +42,13 @@ pub(crate) fn answer(cx: &mut Context, cluster: &mut Cluster, connections: &mut 
     let Some((answer, has_forgotten)) = process::durable_step(cx, cluster, connections, node, step.as_slice(), answer).flatten() else {
         return;
     };
+    if let Request::Delete { key } = &call.request
+        && let Ok(Name::Log(incarnation, ..)) = layout().parse(key)
+    {
+        let parent = cluster.bucket.as_ref().and_then(|bucket| bucket.first.parent.as_ref());
+        let is_earlier = parent.is_some_and(|parent| parent.incarnation == incarnation) && cluster.nodes[node].lives(life);
+        cx.counts.earlier_deletions += u64::from(is_earlier && answer.result.is_ok());
+    }
     if has_forgotten {
         cx.counts.faults += 1;
         cx.tell(format!("the store forgets the upload of {}", call.request.key()));

@@ -225,6 +225,15 @@ fn operators_finish_a_restore_whose_majority_restarts_with_incomplete_replicas()
     [RestoreStage::Created, RestoreStage::Published].into_iter().try_for_each(check_majority_restart)
 }
 
+#[test]
+fn an_earlier_incarnation_is_deleted_and_its_backups_restore() -> Result<(), Failure> {
+    let fits = |run: &Run| is_small(run) && run.options.time_is_sound;
+    check_runs(
+        |seed| Some(Run::by_operators(seed, true, None)).filter(fits).map(Run::outliving_its_parent),
+        |of| of.earlier_deletions > 0 && of.earlier_backups > 0,
+    )
+}
+
 /// Plays one run for each phase, each with another seed.
 fn check_setbacks(casualty: Casualty) -> Result<(), Failure> {
     use RestorePhase::{Claiming, Creating, Fetching, Joining, Published};

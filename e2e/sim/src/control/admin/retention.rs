@@ -14,6 +14,9 @@ use strata_node_api::{OrderKind, SourceNeed};
 /// The least time between two backups, in milliseconds.
 const PERIOD_MILLIS: u64 = 1_500;
 
+/// The step of the floor while earlier incarnations are to be swept, in milliseconds. Nodes turn to them only while no review is due.
+const STEP_MILLIS: u64 = 5_000;
+
 /// How many are kept; then one from the middle goes, so that the first ones grow old.
 const KEPT_MAX: usize = 4;
 
@@ -39,7 +42,8 @@ impl Retention {
         };
         if let Some((_, leader, _)) = cluster.nth_leader(0) {
             let before_millis = EPOCH_MILLIS + (cx.now() / MILLI).saturating_sub(retention_ms);
-            let before_millis = before_millis.min(needed_ms);
+            let step_ms = if cx.options.sweeps_earlier && cx.counts.restores > 0 { STEP_MILLIS } else { 1 };
+            let before_millis = (before_millis - before_millis % step_ms).min(needed_ms);
             cluster.archive.floor_ms = cluster.archive.floor_ms.max(before_millis);
             let earlier_except = trims_earlier(cx, cluster).then(BTreeSet::new);
             orders.give(
@@ -48,7 +52,10 @@ impl Retention {
                 leader,
                 OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0, earlier_except },
             );
-            self.step_backups(cx, cluster, orders, leader);
+            // Each backup brings a sweep of its own, which would go first, too.
+            if step_ms == 1 {
+                self.step_backups(cx, cluster, orders, leader);
+            }
         }
     }
 

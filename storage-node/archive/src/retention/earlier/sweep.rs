@@ -22,7 +22,10 @@ use crate::{
 };
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{Hlc, IncarnationId, ShardId};
+use strata_base::{
+    Hlc, IncarnationId, ShardId,
+    planted::{Mistake, planted},
+};
 
 /// Maximum number of checkpoints of an ended table whose files are recognised. Those of later ones go when the incarnation expires.
 const ENDED_CHECKPOINTS_MAX: u64 = 1 << 20;
@@ -41,6 +44,9 @@ impl Roots {
             return Err(unreadable(&source.record_key(object)));
         }
         let mut log = kept.backup_log();
+        if planted(Mistake::EarlierBackupRemoved) {
+            kept.backups.clear();
+        }
         let mut bases: BTreeSet<_> = kept.backups.into_iter().flat_map(|backup| backup.checkpoints).chain(kept.checkpoints).collect();
         for pins in found.remains.iter().flat_map(|remains| remains.backups.values().chain([&remains.origins])).chain(origins) {
             bases.extend(&pins.checkpoints);
