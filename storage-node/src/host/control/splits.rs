@@ -3,9 +3,14 @@
 //! Nodes do that without the operator, since the child's writes cannot be restored until then.
 
 use super::{Control, context::ControlContext};
-use crate::host::{PeerMessage, shard::ReplicaStatus};
+use crate::{
+    descriptor::Descriptor,
+    host::{PeerMessage, shard::ReplicaStatus},
+    limits::RECOVERY_JUMP,
+    routes::Route,
+};
 use strata_base::{Epoch, ShardId};
-use strata_node_api::{Split, SplitPoint};
+use strata_node_api::{Recovery, Split, SplitPoint};
 
 impl Control {
     /// In each turn: notes which children will be made here, and gossips at once when this node begins to lead a half.
@@ -41,7 +46,12 @@ impl Control {
                 return false;
             }
             if half.shard == *child {
-                return !cx.has_archiver() || cx.archive.checkpointed_child == Some(*child);
+                let catalog = self.state.routes.catalog();
+                let parent = catalog.ordered_split().and_then(|split| self.state.routes.by_shard(split.parent));
+                let awaits_fork = parent
+                    .zip(half.descriptor.as_ref())
+                    .is_some_and(|(parent, own)| has_unlisted_recovery(parent, own, &catalog.recoveries));
+                return !cx.has_archiver() || (cx.archive.checkpointed_child == Some(*child) && !awaits_fork);
             }
             // A later checkpoint may have closed a gap in the parent's log, and is of no use to the child.
             (point.index..=half.applied.index).contains(&half.archived.index)
@@ -63,6 +73,44 @@ impl Control {
             && let Some(next) = agreed.with_split_published(child, point)
         {
             self.propose_catalog(cx, first, None, &next);
+        }
+    }
+}
+
+/// Whether a parent, which may have survived on another node, has a recovery since its split that the catalog lacks. Both halves began at one
+/// epoch, and only a recovery makes it jump.
+fn has_unlisted_recovery(parent: &Route, child: &Descriptor, listed: &[Recovery]) -> bool {
+    let at_split = child.epoch.0.saturating_sub(RECOVERY_JUMP * child.recoveries.len() as u64);
+    let known =
+        listed.iter().filter(|recovery| recovery.shard == parent.shard).map(|recovery| recovery.shard_epoch.0).fold(at_split, u64::max);
+    parent.epoch.0 > known + RECOVERY_JUMP / 2
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strata_base::{Hlc, SlotRange, TableId};
+
+    fn half(shard: u64, at_split: u64, recoveries: u64) -> Descriptor {
+        let (shard, epoch) = (ShardId(shard), |jumps: u64| Epoch(at_split + jumps * RECOVERY_JUMP));
+        let recovery = |nth| Recovery { shard, shard_epoch: epoch(nth), last_write: Hlc::ZERO, fork: None };
+        let new = Descriptor::create(shard, TableId::DEFAULT, SlotRange::ALL, &[]);
+        Descriptor { epoch: epoch(recoveries), recoveries: (1..=recoveries).map(recovery).collect(), ..new }
+    }
+
+    #[test]
+    fn a_child_waits_until_the_recoveries_of_a_remote_parent_are_listed() {
+        // Halves inherit the jumps of their ancestors.
+        for at_split in [2, 3 * RECOVERY_JUMP + 2] {
+            for (of_parent, of_child) in [(0, 0), (0, 1), (1, 0), (1, 1), (2, 1)] {
+                let (parent, child) = (half(1, at_split, of_parent), half(2, at_split + 4, of_child));
+                let (route, mut listed) = (Route::of(&parent, 1, None), child.recoveries.clone());
+                for recovery in parent.recoveries {
+                    assert!(has_unlisted_recovery(&route, &child, &listed));
+                    listed.push(recovery);
+                }
+                assert!(!has_unlisted_recovery(&route, &child, &listed));
+            }
         }
     }
 }
