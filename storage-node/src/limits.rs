@@ -482,6 +482,9 @@ pub const SPLIT_PATIENCE_MILLIS: u64 = 600_000;
 /// How long a clone waits for cold values that are damaged or missing, in milliseconds. It cannot pin in its source's path.
 pub const CLONE_PATIENCE_MILLIS: u64 = 24 * 3_600_000;
 
+/// From this age on, a clone waits only as long as a split, in milliseconds. Its leaders may never last a day.
+pub const OLD_CLONE_MILLIS: u64 = 7 * CLONE_PATIENCE_MILLIS;
+
 /// Maximum number of unreadable cold values that a problem names.
 pub const UNREADABLE_NAMED_MAX: usize = 5;
 

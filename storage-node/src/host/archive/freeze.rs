@@ -50,7 +50,7 @@ use packed::Sizes;
 use schedule::{Policy, Timetable, longest_overdue};
 use std::collections::{BTreeMap, BTreeSet};
 use strata_archive::{Answered, CallId};
-use strata_base::{FeatureLevel, ShardId};
+use strata_base::{FeatureLevel, IncarnationId, ShardId};
 use strata_engine::tablet::Access;
 use strata_node_api::{Frozen, SplitWork};
 use unreadable::Unreadable;
@@ -146,7 +146,7 @@ impl Freezing {
         }
     }
 
-    fn finish(&mut self, shard: ShardId, now_ms: u64) {
+    fn finish(&mut self, shard: ShardId, incarnation: Option<IncarnationId>, now_ms: u64, unix_ms: u64) {
         self.turns.retain(|turn| turn.shard != shard);
         let Some(led) = self.shards.get_mut(&shard) else {
             return;
@@ -158,6 +158,9 @@ impl Freezing {
         if walk.only_adopts() && led.timetable.has_adopted() {
             (led.last.problem, led.last.unreadable) = (None, Unreadable::default());
             return;
+        }
+        if incarnation.is_some_and(|own| unreadable::is_old_clone(&walk.census.segments, own, unix_ms)) {
+            led.patience_ms = limits::SPLIT_PATIENCE_MILLIS;
         }
         // A source that does not answer may well have the values.
         let has_failed = led.holds_source && walk.census.unreadable.has_failed;
@@ -282,7 +285,7 @@ impl Archiver {
                 Action::GiveUp => {
                     return freezing.suspend(shard, now_ms + limits::FREEZE_RESUME_MILLIS);
                 }
-                Action::Finish => return freezing.finish(shard, now_ms),
+                Action::Finish => return freezing.finish(shard, cx.node.incarnation(), now_ms, cx.env.now_ms),
             }
         }
     }

@@ -54,3 +54,9 @@ pub(super) fn pinned_by(name: Name, rows: &BTreeMap<u32, Segment>) -> Option<u32
     let Name::Segment(_, _, number, ObjectId(id)) = name else { return None };
     u32::try_from(number).ok().filter(|number| rows.get(number).is_some_and(|row| (!row.object >> 64) == (id >> 64)))
 }
+
+/// Whether a shard stored a segment of its own long ago. Each new leader begins its wait anew, so only the rows can tell how long that has gone on.
+pub(super) fn is_old_clone(rows: &BTreeMap<u32, Segment>, own: IncarnationId, unix_ms: u64) -> bool {
+    rows.values()
+        .any(|row| row.incarnation == own.0 && row.origin.is_empty() && row.attached.millis() + limits::OLD_CLONE_MILLIS <= unix_ms)
+}

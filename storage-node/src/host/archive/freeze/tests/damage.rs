@@ -6,15 +6,15 @@ use super::{
         pacer::Pacer,
         packed::{Looked, Packed, Sizes},
         schedule::NEVER_OLD,
-        unreadable::pin_of,
+        unreadable::{is_old_clone, pin_of},
         walk::{Action, Context, Walk},
     },
     KIB,
     node::{Node, TICK_MILLIS, layout, place, ranged_bytes},
 };
-use crate::host::shard::Kept;
+use crate::{host::shard::Kept, limits::OLD_CLONE_MILLIS};
 use bytes::Bytes;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_archive::{
     format::layout::{Layout, Name, ObjectId},
     limits::PART_BYTES,
@@ -159,4 +159,13 @@ fn a_parent_frees_all_segments_but_the_one_that_its_child_has_pinned() {
 fn the_name_of_a_pin_never_changes() {
     let id = ObjectId(0xffff_ffff_ffff_ffff_ffff_ffff_ffff_fffa);
     assert_eq!(pin_of(5, &row(Hlc::ZERO), CHILD), Name::Segment(IncarnationId(1), PARENT, 5, id));
+}
+
+#[test]
+fn only_its_own_segments_tell_a_new_leader_that_a_clone_is_old() {
+    let is_old = |segment: Segment, age_ms: u64| is_old_clone(&BTreeMap::from([(0, segment)]), IncarnationId(1), 1 + age_ms);
+    assert!(is_old(row(Hlc::ZERO), OLD_CLONE_MILLIS));
+    assert!(!is_old(row(Hlc::ZERO), OLD_CLONE_MILLIS - 1));
+    assert!(!is_old(Segment { incarnation: 2, ..row(Hlc::ZERO) }, OLD_CLONE_MILLIS));
+    assert!(!is_old(Segment { origin: "bucket/parent".to_owned(), ..row(Hlc::ZERO) }, OLD_CLONE_MILLIS));
 }
