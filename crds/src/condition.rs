@@ -38,6 +38,8 @@ pub enum ErrorClass {
     ArchiveMissing,
     /// The log is archived, but checkpoints keep failing, so restores get slower and retention frees nothing. Correct what the message names.
     CheckpointFailing,
+    /// A node cannot read or move cold values, read the archived log, or delete old objects. Correct what the message names.
+    ArchiveFailing,
     /// The volumes were rolled back to an older state than the archive holds. Restore the cluster from its archive, or set `spec.archive.abandon`.
     VolumesBehind,
     /// The archive holds two histories of a shard. Restore to a time before they diverge.
@@ -121,7 +123,7 @@ pub enum ErrorClass {
 
 impl ErrorClass {
     /// The whole list.
-    pub const ALL: [ErrorClass; 52] = [
+    pub const ALL: [ErrorClass; 53] = [
         ErrorClass::AccessDenied,
         ErrorClass::NoSuchBucket,
         ErrorClass::NotFound,
@@ -136,6 +138,7 @@ impl ErrorClass {
         ErrorClass::ForeignOwner,
         ErrorClass::ArchiveMissing,
         ErrorClass::CheckpointFailing,
+        ErrorClass::ArchiveFailing,
         ErrorClass::VolumesBehind,
         ErrorClass::Forked,
         ErrorClass::SecretMissing,

@@ -2,7 +2,7 @@
 
 use crate::{decide::seen_after, tables::pass};
 use std::time::Duration;
-use strata_node_api::{DamagedReplica, MemberRole, ShardReport, ShardRole};
+use strata_node_api::{DamagedReplica, MemberRole, Problem, ProblemClass, ShardReport, ShardRole};
 use strata_operator::{decide::unobserved, observation::Observation};
 
 /// A cluster that serves, and whose bucket could restore it.
@@ -123,4 +123,14 @@ fn a_leader_whose_log_is_at_its_bound_is_not_ready() {
             assert!(ready_after(&mut seen, 1).starts_with("True"), "{state}");
         }
     }
+}
+
+#[test]
+fn an_unreadable_cold_value_keeps_its_class_and_leaves_the_cluster_ready() {
+    let mut seen = seen_after(&format!("{RUNNING}pod orders-a-0 archives published"));
+    let problem = Problem { class: ProblemClass::ArchiveFailing, message: "cannot read 1 of the cold values".to_owned() };
+    seen.reports.get_mut("orders-a-0").expect("it reports").problems.push(problem);
+    assert!(ready_after(&mut seen, 1).starts_with("True"));
+    let problems = seen.cluster.status.unwrap_or_default().problems;
+    assert!(problems.iter().any(|problem| problem.class.name() == "ArchiveFailing"), "{problems:?}");
 }

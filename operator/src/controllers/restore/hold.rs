@@ -45,12 +45,13 @@ pub(super) fn expiry(now: Timestamp, old: Option<&Hold>) -> Time {
     Time(kept.unwrap_or_else(|| now.checked_add(LASTS).unwrap_or(now)))
 }
 
-/// Whether the cluster has a problem that deleted objects would explain. A failing copy of cold values is `Internal`.
+/// Whether the cluster has a problem that deleted objects would explain. A failing copy of cold values is `ArchiveFailing`.
 fn misses_objects(status: &KVRestoreStatus, cluster: Option<&KVCluster>) -> bool {
-    use ErrorClass::{Damaged, Internal, NotFound, TargetTooEarly};
+    use ErrorClass::{ArchiveFailing, Damaged, Internal, NotFound, TargetTooEarly};
     let Some(cluster) = cluster.and_then(|cluster| cluster.status.as_ref()) else { return false };
     let is_reading = !status.phase.is_terminal() || cluster.depends_on_source.is_some();
-    let is_failing = cluster.problems.iter().any(|problem| matches!(problem.class, Internal | Damaged | NotFound | TargetTooEarly));
+    let is_failing =
+        cluster.problems.iter().any(|problem| matches!(problem.class, ArchiveFailing | Internal | Damaged | NotFound | TargetTooEarly));
     status.source_unused_since.is_none() && is_reading && is_failing
 }
 
