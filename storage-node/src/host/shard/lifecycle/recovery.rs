@@ -233,3 +233,32 @@ pub(in crate::host::shard) fn apply<T>(
     (replica.last_write, replica.recovery) = (applied.index, RecoveryState::default());
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::host::testing::host_with_voters;
+    use strata_base::ShardId;
+
+    /// The hole that stops a survivor. `beyond` is how far the archive reaches past its log; none if a lost object hides that.
+    fn reported_hole(beyond: Option<u64>, accepted_hole: Option<u64>) -> Option<u64> {
+        let (mut host, mut reported) = (host_with_voters(3), None);
+        host.shards().with_replica(ShardId(1), |replica, cx| {
+            let last = replica.group.last_index();
+            let hole = Hole { after: 3, end: beyond.map(|more| Cut { index: last + more, ..Cut::default() }), key: None };
+            (replica.recovery.stage, replica.recovery.accepted_hole) = (Stage::Working, accepted_hole);
+            finish(replica, cx, Ok(Some(ArchiveEnd { cut: Cut::default(), hole: Some(hole), checkpoint: None, cluster: None })));
+            reported = replica.recovery.hole;
+            assert_eq!(replica.group.last_index(), last + u64::from(reported.is_none()), "only a recovery appends an entry");
+        });
+        reported
+    }
+
+    #[test]
+    fn a_hole_stops_a_survivor_unless_its_log_bridges_it_or_it_is_accepted() {
+        assert_eq!(reported_hole(Some(0), None), None);
+        for beyond in [Some(1), None] {
+            assert_eq!([None, Some(2), Some(3)].map(|accepted| reported_hole(beyond, accepted)), [Some(3), Some(3), None]);
+        }
+    }
+}
