@@ -41,7 +41,7 @@ use strata_base::{IncarnationId, ShardId};
 pub enum Depth {
     /// Files and segments by their sizes, log objects whole.
     Sizes,
-    /// Every byte against its checksum. A file is held in memory while it is compared.
+    /// Every byte against its checksum, and the date of each entry against its payload. A file is held in memory while it is compared.
     Bytes,
 }
 
@@ -58,6 +58,8 @@ pub struct Report {
     pub damaged: BTreeMap<String, String>,
     /// Objects that others name and that are not there.
     pub missing: BTreeSet<String>,
+    /// Log objects that date writes too late, by key, with the times that this affects. They are whole, and restore every other time.
+    pub misdated: BTreeMap<String, String>,
     /// Objects that nothing names: left behind by interrupted work, or by others.
     pub unreferenced: BTreeSet<String>,
     /// Objects listed, and their bytes.
@@ -175,6 +177,7 @@ async fn verify(client: Client, place: Place, layout: Layout, depth: Depth, deco
         choice: last.choice,
         damaged,
         missing: last.findings.missing,
+        misdated: last.findings.misdated,
         unreferenced,
         objects: listing.objects,
         bytes: listing.bytes,

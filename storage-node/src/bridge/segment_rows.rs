@@ -14,7 +14,7 @@ use strata_archive::{
     },
     verify::{RowDecoder, SegmentRow},
 };
-use strata_base::{IncarnationId, ShardId};
+use strata_base::{Hlc, IncarnationId, ShardId};
 use strata_engine::{
     EngineError,
     tablet::{Tablet, TabletFamily},
@@ -22,7 +22,7 @@ use strata_engine::{
 use strata_kv::{Effect, Family, record, tiering::Segment};
 
 /// Reads them.
-pub const DECODER: RowDecoder = RowDecoder { of_entry, of_frame };
+pub const DECODER: RowDecoder = RowDecoder { hlc_of, of_entry, of_frame };
 
 /// The file for a checkpoint of a tablet; none where it has no segments. Waits for the disk.
 pub fn file_of(tablet: &dyn Tablet) -> Result<Option<Bytes>, EngineError> {
@@ -40,6 +40,11 @@ pub fn file_of(tablet: &dyn Tablet) -> Result<Option<Bytes>, EngineError> {
 fn written_by(effect: &Effect) -> Option<(u32, &Bytes)> {
     let Effect::Put { family: Family::Meta, key, value } = effect else { return None };
     Some((record::split_segment_key(key)?, value))
+}
+
+fn hlc_of(payload: &Bytes) -> Option<Hlc> {
+    let Ok(LogEntry::Commands(commands)) = LogEntry::decode(payload.clone()) else { return None };
+    Some(commands.hlc)
 }
 
 fn of_entry(payload: &Bytes) -> Vec<SegmentRow> {

@@ -145,6 +145,8 @@ fn as_text(report: &Report, settings: &config::Archive, is_quick: bool) -> Strin
     let damaged: Vec<String> = report.damaged.iter().map(|(key, what)| format!("{key}: {what}")).collect();
     list("damaged", damaged.iter(), &mut text);
     list("missing", report.missing.iter(), &mut text);
+    let misdated: Vec<String> = report.misdated.iter().map(|(key, what)| format!("{key}: {what}")).collect();
+    list("misdated", misdated.iter(), &mut text);
     list("unreferenced", report.unreferenced.iter(), &mut text);
     if is_quick {
         let _ = writeln!(text, "not checked: {NOT_CHECKED}");
@@ -226,6 +228,7 @@ fn as_json(report: &Report, settings: &config::Archive, is_quick: bool) -> Value
         "choice": choice,
         "damaged": damaged,
         "missing": report.missing,
+        "misdated": report.misdated.iter().map(|(key, what)| json!({ "key": key, "what": what })).collect::<Vec<_>>(),
         "unreferenced": report.unreferenced,
     })
 }

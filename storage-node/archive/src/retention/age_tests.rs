@@ -166,7 +166,8 @@ fn a_lost_document_hides_no_later_one_and_is_named() {
         let archive = Archive::of_days(2);
         archive.replace(Name::Cluster(INCARNATION, number), None);
         archive.check();
-        let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| None });
+        let mut verifier =
+            Verifier::new(place(), layout(), Depth::Sizes, RowDecoder { hlc_of: |_| None, of_entry: |_| Vec::new(), of_frame: |_| None });
         archive.serve(verifier.step(0, TaskEvent::Tick), |id, answered| verifier.step(0, TaskEvent::Answered { id, answered }));
         let damaged = verifier.finished().expect("all is answered").damaged;
         assert_eq!(damaged.into_keys().collect::<Vec<_>>(), [layout().key(Name::Cluster(INCARNATION, number))]);
@@ -213,7 +214,8 @@ fn the_log_of_a_lost_store_is_restored_before_and_after_its_life_is_dropped() {
         assert!(matches!(&planned, Ok(plan) if plan.shards[0].cut == cut(0, 10_005)), "{planned:?}");
         assert_eq!(archive.newest.lives.len(), named);
     }
-    let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| None });
+    let mut verifier =
+        Verifier::new(place(), layout(), Depth::Sizes, RowDecoder { hlc_of: |_| None, of_entry: |_| Vec::new(), of_frame: |_| None });
     archive.serve(verifier.step(0, TaskEvent::Tick), |id, answered| verifier.step(0, TaskEvent::Answered { id, answered }));
     let report = verifier.finished().expect("all is answered");
     assert!(report.missing.is_empty() && report.unreferenced.is_empty(), "{report:?}");

@@ -252,7 +252,8 @@ impl Cluster {
     }
 
     fn verify(&self) -> Report {
-        let mut verifier = Verifier::new(place(), layout(), Depth::Bytes, RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| None });
+        let mut verifier =
+            Verifier::new(place(), layout(), Depth::Bytes, RowDecoder { hlc_of: |_| None, of_entry: |_| Vec::new(), of_frame: |_| None });
         let mut calls = verifier.step(0, TaskEvent::Tick);
         while let Some(Call { id, request, .. }) = calls.pop() {
             calls.extend(verifier.step(0, TaskEvent::Answered { id, answered: self.world.bucket.answer(0, request).result }));

@@ -218,8 +218,11 @@ pub(super) mod tests {
 
     pub(crate) const SHARD: ShardId = ShardId(7);
     const SEGMENT: Name = Name::Segment(INCARNATION, SHARD, 0, ObjectId(1));
-    const DECODER: RowDecoder =
-        RowDecoder { of_entry: |_| Vec::new(), of_frame: |_| Some(SegmentRow { name: SEGMENT, size: 9, detached: Hlc::ZERO }) };
+    const DECODER: RowDecoder = RowDecoder {
+        hlc_of: |_| None,
+        of_entry: |_| Vec::new(),
+        of_frame: |_| Some(SegmentRow { name: SEGMENT, size: 9, detached: Hlc::ZERO }),
+    };
 
     /// A checkpoint, and the log of two leaders up to entry 30.
     pub(crate) fn whole() -> World {

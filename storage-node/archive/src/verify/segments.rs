@@ -21,9 +21,11 @@ pub struct SegmentRow {
     pub detached: Hlc,
 }
 
-/// Reads segment rows: the engine knows neither records nor entries.
+/// Reads segment rows and times: the archive knows neither records nor entries.
 #[derive(Clone, Copy, Debug)]
 pub struct RowDecoder {
+    /// The time that the payload of a log entry states, if it holds commands.
+    pub hlc_of: fn(&Bytes) -> Option<Hlc>,
     /// The rows that the payload of a log entry writes.
     pub of_entry: fn(&Bytes) -> Vec<SegmentRow>,
     /// The row in a frame of [`SEGMENTS_FILE`].

@@ -10,7 +10,7 @@ use crate::{
 use bytes::Bytes;
 
 /// Rows as text: the number of a segment, and the millisecond at which it was detached.
-const DECODER: RowDecoder = RowDecoder { of_entry: |payload| row(payload).into_iter().collect(), of_frame: row };
+const DECODER: RowDecoder = RowDecoder { hlc_of: |_| None, of_entry: |payload| row(payload).into_iter().collect(), of_frame: row };
 
 fn row(text: &[u8]) -> Option<SegmentRow> {
     let (number, detached_ms) = std::str::from_utf8(text).ok()?.split_once(' ')?;
@@ -239,4 +239,20 @@ fn a_quick_check_misses_only_what_no_restore_of_the_latest_state_needs() {
         assert!(report.missing.contains(&key) && report.incarnations[0].shards.is_err(), "{report:?}");
         world.bucket.tamper(&key, |_| bytes);
     }
+}
+
+#[test]
+fn a_deep_check_names_entries_that_are_dated_later_than_their_payloads() {
+    fn hlc_of(payload: &Bytes) -> Option<strata_base::Hlc> {
+        Some(cut(0, std::str::from_utf8(payload).ok()?.strip_prefix("entry ")?.parse().ok()?).hlc)
+    }
+    let world = world();
+    world.put_log(1, 2, 2, &[(7, 0, (41..=45).map(|index| entry(index, 45_000, &format!("entry {index}"))).collect())]);
+    let report = run(&world, Verifier::new(place(), layout(), Depth::Bytes, RowDecoder { hlc_of, ..DECODER }), PerMille::default());
+    let [from, until] = [41_000, 45_000].map(strata_base::rfc3339);
+    assert_eq!(
+        report.misdated,
+        BTreeMap::from([(log_key(2, 2), format!("a restore to a time from {from} until {until} may lack writes"))])
+    );
+    assert!(report.is_sound(), "{report:?}");
 }

@@ -22,13 +22,14 @@ use crate::{
 use bytes::Bytes;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::ShardId;
+use strata_base::{ShardId, rfc3339};
 
 /// What walks have found, beside the damage that their reader notes.
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) named: Names,
     pub(super) missing: BTreeSet<String>,
+    pub(super) misdated: BTreeMap<String, String>,
     /// What earlier passes have named. Their bytes are not read again.
     pub(super) named_before: Names,
 }
@@ -184,9 +185,25 @@ impl<'a> Walk<'a> {
             }
         };
         match read {
-            Object::Whole((footer, runs)) => self.take_rows(&footer, &runs),
+            Object::Whole((footer, runs)) => {
+                self.take_rows(&footer, &runs);
+                if self.depth == Depth::Bytes {
+                    self.check_dates(key, &runs);
+                }
+            }
             Object::Damaged => {}
             Object::Absent => self.findings.missing.extend([key]),
+        }
+    }
+
+    /// A restore cuts by the dates of entries, so it leaves out a write that is dated later than its payload says.
+    fn check_dates(&mut self, key: String, runs: &[Vec<Entry>]) {
+        let hlc_of = self.decoder.hlc_of;
+        let times = runs.iter().flatten().filter_map(|entry| Some((hlc_of(&entry.payload)?.millis(), entry.hlc.millis())));
+        let late = times.filter(|(written_ms, dated_ms)| written_ms < dated_ms);
+        if let Some((from_ms, until_ms)) = late.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1))) {
+            let what = format!("a restore to a time from {} until {} may lack writes", rfc3339(from_ms), rfc3339(until_ms));
+            self.findings.misdated.insert(key, what);
         }
     }
 

@@ -44,6 +44,7 @@ fn report() -> Report {
         choice: Ok(IncarnationId(5)),
         damaged: BTreeMap::from([("shop/orders/a".into(), "its checksum is wrong".into())]),
         missing: BTreeSet::from(["shop/orders/x".into()]),
+        misdated: Default::default(),
         unreferenced: (0..52).map(|nth| format!("shop/orders/left-{nth:02}")).collect(),
         objects: 60,
         bytes: 4_096,

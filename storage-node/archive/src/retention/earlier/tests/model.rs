@@ -21,7 +21,8 @@ use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, StoreId, TableId};
 
 pub(super) const DAY_MS: u64 = 24 * 3_600_000;
 pub(super) const RETENTION_DAYS: u64 = 8;
-pub(super) const DECODER: RowDecoder = RowDecoder { of_entry: |payload| row(payload).into_iter().collect(), of_frame: row };
+pub(super) const DECODER: RowDecoder =
+    RowDecoder { hlc_of: |_| None, of_entry: |payload| row(payload).into_iter().collect(), of_frame: row };
 
 /// The contents of every file and segment. A tablet has eight files and up to twenty segments, and replaces one of each a day.
 static DATA: [u8; 2 << 20] = [0; 2 << 20];
