@@ -14,7 +14,7 @@ use std::{fmt, str::FromStr};
 /// | 5 | retry marks, locks, and durability settings |
 /// | 6 | change streams, and standbys |
 /// | 7 | the durable mark of the Raft log always counts |
-/// | 8 | what the constants of level 8 below name |
+/// | 8 | backups as objects, new archives, trimming of earlier incarnations, pins on segments |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
