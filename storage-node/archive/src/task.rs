@@ -292,7 +292,7 @@ mod tests {
     fn requests_that_a_timer_outran_are_neither_sent_nor_repeated() {
         let mut task = Task::new(async |client| {
             let (client, place) = (client.limited(2), Place::default());
-            select(join_all((0..5).map(|_| client.ask(&place, put()))), pin!(client.sleep_until(500))).await;
+            select(join_all((0..5).map(|_| client.ask(&place, put()))), pin!(client.wait_until(500))).await;
             client.now_ms()
         });
         let calls = task.step(0, TaskEvent::Tick);

@@ -352,7 +352,8 @@ fn an_old_backup_outlasts_the_first_kept_log_object_of_a_later_process() {
     }
     let needed = Name::Log(INCARNATION, LifeId(214), 9);
     (0..=9).for_each(|seq| cluster.replace(Name::Log(INCARNATION, LifeId(214), seq), None));
-    assert!(cluster.check_backup(&cluster.survey(), 9).is_err(), "it needs {needed:?}");
+    let plan = cluster.world.plan(Target::Named("night-9".into()), Options::default()).0.expect("nothing dates the loss");
+    assert!(plan.shards.iter().all(|shard| shard.gap.is_some()), "it needs {needed:?}");
 }
 
 #[test]
@@ -439,7 +440,7 @@ fn the_files_of_lost_checkpoint_documents_are_freed() {
 }
 
 #[test]
-fn a_loss_that_cannot_be_dated_leaves_a_backup_restorable() {
+fn a_later_loss_leaves_a_backup_and_its_cuts_without_a_gap() {
     let cluster = Cluster::of_days(12);
     let planned = |night| cluster.world.plan(Target::Named(format!("night-{night}")), Options::default()).0;
     let whole = [0, 1, 2, 3, 4].map(|night| planned(night).expect("it is kept"));
@@ -452,7 +453,7 @@ fn a_loss_that_cannot_be_dated_leaves_a_backup_restorable() {
             }
         }
         let is_doubted = |night| planned(night).is_ok_and(|plan| plan.shards.iter().any(|shard| shard.gap.is_some()));
-        assert_eq!((0..5).any(is_doubted), matches!(name, Name::Log(..)), "{name:?}");
+        assert!(!(0..5).any(is_doubted), "{name:?}");
         cluster.replace(name, Some(bytes));
     }
 }

@@ -13,6 +13,7 @@ use crate::{
     store::{Request, Response},
 };
 use futures_util::future::join_all;
+use std::{cmp::Reverse, collections::BTreeSet};
 
 /// The pause before a record that did not read back is written again, in milliseconds.
 const REWRITE_MS: u64 = 1_000;
@@ -50,6 +51,30 @@ impl Source {
         }
     }
 
+    /// Points backups to the records that a lost cluster document gave them, where its sweep has deleted the earlier ones.
+    pub(crate) async fn find_replaced_records(&self, backups: &mut [Backup]) {
+        let named: BTreeSet<ObjectId> = backups.iter().filter_map(|backup| backup.object).collect();
+        let (mut pages, mut listed) =
+            (self.client.pages(&self.at.place, self.at.path.backup_prefix(self.at.incarnation), None), BTreeSet::new());
+        while !named.is_empty()
+            && let Some(page) = pages.next().await
+        {
+            let names = page.iter().filter_map(|object| self.at.path.parse(&object.key).ok());
+            listed.extend(names.filter_map(|name| if let Name::Backup(_, object) = name { Some(object) } else { None }));
+        }
+        let mut unnamed = Vec::from_iter(listed.difference(&named).copied());
+        unnamed.sort_by_key(|object| Reverse(object.tag()));
+        let records = join_all(unnamed.iter().map(|object| self.record(*object))).await;
+        for backup in backups {
+            let Some(deleted) = backup.object.filter(|object| !listed.contains(object)) else { continue };
+            let later = unnamed
+                .iter()
+                .zip(&records)
+                .find(|(object, record)| object.tag() >= deleted.tag() && record.as_ref().is_some_and(|record| record.id() == backup.id()));
+            backup.object = Some(later.map_or(deleted, |(object, _)| *object));
+        }
+    }
+
     /// Writes records under the floor that is agreed, reads them back, and leaves their lines.
     pub(super) async fn write_records(&self, mut backups: Vec<&mut Backup>, floor_ms: u64) {
         for batch in backups.chunks_mut(SURVEY_CALLS_MAX) {
@@ -65,7 +90,7 @@ impl Source {
             if self.record(object).await.is_some() {
                 break;
             }
-            self.client.sleep_until(self.client.now_ms() + REWRITE_MS).await;
+            self.client.wait_until(self.client.now_ms() + REWRITE_MS).await;
         }
         *backup = backup.moved_to(object);
     }

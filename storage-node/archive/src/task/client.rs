@@ -82,7 +82,7 @@ impl Client {
     }
 
     /// Returns in the first step at or after `due_ms`.
-    pub(crate) async fn sleep_until(&self, due_ms: u64) {
+    pub(crate) async fn wait_until(&self, due_ms: u64) {
         let ticket = self.ticket();
         poll_fn(|context| {
             let mut shared = self.lock();

@@ -301,7 +301,7 @@ impl Claimant {
     /// The next read that succeeds. Failed ones keep the same pace.
     async fn read_beat(&mut self, incarnation: IncarnationId) -> Sighting {
         loop {
-            self.client.sleep_until(self.look_at_ms).await;
+            self.client.wait_until(self.look_at_ms).await;
             self.look_at_ms = self.client.now_ms() + LOOK_MS;
             let get = Request::get(self.claim.layout.key(Name::Beat(incarnation)));
             if let Ok(response) = self.client.ask_once(&self.claim.place, get).await {

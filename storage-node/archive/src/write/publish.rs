@@ -102,7 +102,7 @@ async fn register(client: Client, parent: ParentReference, child: IncarnationId)
 /// Pauses after a failure. The task's own pauses would stay short, since the reads between two attempts succeed.
 async fn put_once(client: &Client, at: &ParentReference, name: Name, bytes: Bytes) {
     if client.ask_once(&at.place, Request::put(at.path.key(name), bytes)).await.is_err() {
-        client.sleep_until(client.now_ms() + PUBLISH_RETRY_MS).await;
+        client.wait_until(client.now_ms() + PUBLISH_RETRY_MS).await;
     }
 }
 
