@@ -59,6 +59,16 @@ spec:
                 description: Continuous backup to an S3 bucket. The nodes upload their Raft log and periodic checkpoints (snapshots of each shard's data). Without an archive, the data is lost if the volumes are lost. You can add this field to a running cluster, which restarts the nodes one by one. You cannot remove it once archiving has begun.
                 nullable: true
                 properties:
+                  abandon:
+                    description: Gives up the archive with this id, and begins a new one at `path`, which must be empty. Earlier moments and backups cannot be restored from the new archive. `status.problems` names the id, which for a first archive is `status.incarnation`. Needs feature level 8.
+                    maxLength: 32
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  abandonColdValues:
+                    description: Lets `abandon` go ahead in a cluster with tiering although no cold values were copied to `path`. They cannot be read afterwards.
+                    nullable: true
+                    type: boolean
                   flushInterval:
                     default: 1s
                     description: 'Maximum time for which a node buffers committed writes before it uploads them to the bucket. If all volumes are lost, you lose roughly the writes of the last interval. A value below 10ms is treated as 10ms, and a value above 60s as 60s. Default: 1s.'
@@ -67,6 +77,48 @@ spec:
                     x-kubernetes-validations:
                     - message: 'spec.archive.flushInterval is not a duration: write a whole number above zero with ms, s, m or h, such as 60s'
                       rule: self.matches('^[1-9][0-9]*(ms|s|m|h)$')
+                  holds:
+                    description: 'Each hold pauses the cleanup of the archive until it expires. Declare one for a clone in another namespace or Kubernetes cluster: its KVRestore shows the entry in `status.hold`. Default: none.'
+                    items:
+                      description: Pauses the cleanup of an archive for a reader that the operator cannot see.
+                      properties:
+                        backup:
+                          description: Name of a backup that stays in the bucket, even if its KVBackup is deleted.
+                          maxLength: 253
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        expires:
+                          description: When the hold ends, such as `2026-03-08T12:00:00Z`.
+                          format: date-time
+                          type: string
+                        incarnation:
+                          description: Id of the incarnation that is read, for the same purpose. By default, the current one.
+                          maxLength: 16
+                          nullable: true
+                          type: string
+                        name:
+                          description: Who needs the archive, such as `staging/orders`.
+                          maxLength: 320
+                          minLength: 1
+                          type: string
+                        time:
+                          description: Time of the state that is read. It only serves to tell whether the hold came too late.
+                          format: date-time
+                          nullable: true
+                          type: string
+                      required:
+                      - expires
+                      - name
+                      type: object
+                      x-kubernetes-validations:
+                      - message: 'a hold must expire after its time, and before the year 3000: correct expires'
+                        rule: self.expires < timestamp('3000-01-01T00:00:00Z') && (!has(self.time) || self.time < self.expires)
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   localLogBound:
                     description: 'Maximum size of the unarchived log that a node keeps while the bucket is unavailable, such as `5Gi`. `onStoreDown` decides what happens when the log reaches this size. The value must not exceed half of `spec.storage.size`. Default: a quarter of the volume, but not less than `spec.limits.log`.'
                     maxLength: 20
@@ -76,7 +128,7 @@ spec:
                     - message: 'spec.archive.localLogBound is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
                   objectStoreRef:
-                    description: KVObjectStore that describes the bucket. The reference is immutable, but you can change the credentials in the KVObjectStore's Secret.
+                    description: KVObjectStore that describes the bucket. The reference changes only together with `abandon`, but you can change the credentials in the KVObjectStore's Secret.
                     properties:
                       name:
                         description: Name of the object.
@@ -86,9 +138,6 @@ spec:
                     required:
                     - name
                     type: object
-                    x-kubernetes-validations:
-                    - message: 'spec.archive.objectStoreRef cannot be changed: to move the archive, copy the bucket and then change the endpoint of the KVObjectStore'
-                      rule: self == oldSelf
                   onStoreDown:
                     default: KeepThenRefuseWrites
                     description: 'What a node does when its unarchived log reaches `localLogBound`. With `KeepThenRefuseWrites`, the node rejects writes until uploads work again. With `KeepThenDrop`, the node drops the oldest unarchived entries, which leaves a gap in the archive. Default: KeepThenRefuseWrites.'
@@ -97,7 +146,7 @@ spec:
                     - KeepThenDrop
                     type: string
                   path:
-                    description: Path (key prefix) in the bucket under which the cluster stores its archive. No other cluster may use the same path. The default is `NAMESPACE/NAME` of the KVCluster, so a cluster that is recreated from the same manifest finds its archive. Immutable.
+                    description: Path (key prefix) in the bucket under which the cluster stores its archive. No other cluster may use the same path. The default is `NAMESPACE/NAME` of the KVCluster, so a cluster that is recreated from the same manifest finds its archive. It changes only together with `abandon`.
                     maxLength: 512
                     minLength: 1
                     nullable: true
@@ -113,13 +162,19 @@ spec:
                     x-kubernetes-validations:
                     - message: 'spec.archive.retention is not a time of 24h or more: write a whole number of hours with h, such as 168h'
                       rule: self.matches('^(2[4-9]|[3-9][0-9]|[1-9][0-9]{2,5})h$')
+                  trimEarlierIncarnations:
+                    description: 'Whether `retention` also deletes what was archived under this path before the cluster''s last restore, including the backups of that time whose KVBackups were deleted. It takes effect from feature level 8 on. Default: false.'
+                    type: boolean
                 required:
                 - objectStoreRef
                 type: object
                 x-kubernetes-validations:
                 - fieldPath: .path
-                  message: 'spec.archive.path cannot be changed: restore the old path, or create a new cluster and restore into it'
-                  rule: has(self.path) == has(oldSelf.path) && (!has(self.path) || self.path == oldSelf.path)
+                  message: 'spec.archive.path cannot be changed: restore the old path, or begin a new archive by changing spec.archive.abandon in the same edit'
+                  rule: (has(self.path) == has(oldSelf.path) && (!has(self.path) || self.path == oldSelf.path)) || has(self.abandon) != has(oldSelf.abandon) || (has(self.abandon) && self.abandon != oldSelf.abandon)
+                - fieldPath: .objectStoreRef
+                  message: 'spec.archive.objectStoreRef cannot be changed: to move the archive, copy the bucket and then change the endpoint of the KVObjectStore'
+                  rule: self.objectStoreRef == oldSelf.objectStoreRef || has(self.abandon) != has(oldSelf.abandon) || (has(self.abandon) && self.abandon != oldSelf.abandon)
               auth:
                 description: Authentication of clients. By default, clients need no password.
                 nullable: true
@@ -2826,7 +2881,7 @@ spec:
                 description: Settings for replacing the replicas of an unreachable node.
                 properties:
                   acceptDataLoss:
-                    description: 'Tokens of quarantined stores, from `status.members[].quarantine.token`. Each of these stores goes on with the data that it has left, so acknowledged writes may be lost. Use this only if the other replicas cannot come back. A token names one quarantine, and has no effect afterwards. The token of a `ShardsLost` problem lets a shard be restored up to a gap in its archive. Default: none.'
+                    description: 'Tokens of quarantined stores, from `status.members[].quarantine.token`. Each of these stores goes on with the data that it has left, so acknowledged writes may be lost. Use this only if the other replicas cannot come back. A token names one quarantine, and has no effect afterwards. The token of a `ShardsLost` or `RecoveryRefused` problem lets a shard go on from a gap in its archive. Default: none.'
                     items:
                       pattern: ^[0-9a-f]{16}$
                       type: string
@@ -3013,7 +3068,7 @@ spec:
                 nullable: true
                 properties:
                   aboveSize:
-                    description: 'A shard is split when its keys and values take more than this on one node. Cold values in the bucket do not count. A value below 64Mi is treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Default: 32Gi.'
+                    description: 'A shard is split when its keys and values take more than this on one node. Cold values in the bucket do not count. A value below 64Mi is treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Such splits end when the cluster has 384 shards. Default: 32Gi, doubled for every 128 shards of the cluster.'
                     maxLength: 20
                     nullable: true
                     type: string
@@ -3230,7 +3285,7 @@ spec:
                       nullable: true
                       properties:
                         aboveSize:
-                          description: 'A shard is split when its keys and values take more than this on one node. Cold values in the bucket do not count. A value below 64Mi is treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Default: 32Gi.'
+                          description: 'A shard is split when its keys and values take more than this on one node. Cold values in the bucket do not count. A value below 64Mi is treated as 64Mi. To turn this off, give a size that no volume has, such as `1Pi`. Such splits end when the cluster has 384 shards. Default: 32Gi, doubled for every 128 shards of the cluster.'
                           maxLength: 20
                           nullable: true
                           type: string
@@ -3454,6 +3509,43 @@ spec:
                 - Uploading
                 nullable: true
                 type: string
+              cleanup:
+                description: Present while something holds back the deletion of old data from the bucket, or `spec.archive.holds` has entries.
+                nullable: true
+                properties:
+                  heldBy:
+                    default: []
+                    description: What holds the cleanup back. Each entry is one sentence.
+                    items:
+                      type: string
+                    type: array
+                  heldSince:
+                    description: Since when `heldBy` has had entries without a break.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  holds:
+                    description: The state of each entry of `spec.archive.holds`.
+                    items:
+                      description: The state of one hold.
+                      properties:
+                        name:
+                          description: Name of the hold.
+                          type: string
+                        state:
+                          description: '`Pending` while the node that cleans up does not report. `TooLate` if the archive no longer keeps the hold''s time or backup; such a hold still pauses the cleanup.'
+                          enum:
+                          - Pending
+                          - Active
+                          - TooLate
+                          - Expired
+                          type: string
+                      required:
+                      - name
+                      - state
+                      type: object
+                    type: array
+                type: object
               clusterId:
                 description: UUID of the cluster. A restored cluster keeps the UUID of the original cluster.
                 nullable: true
@@ -3856,6 +3948,11 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  estimatedRestoreSeconds:
+                    description: About how long a restore of the latest state would take on nodes like these, in seconds, once their pods run.
+                    format: int64
+                    nullable: true
+                    type: integer
                   gaps:
                     default: []
                     description: Ranges of the log that are missing from the bucket. Each entry describes one gap.
@@ -4226,8 +4323,8 @@ spec:
           message: 'spec.storage.size is below the size that the volumes have, which cannot shrink: set at least status.volumeSize'
           rule: self.spec.storage.size == oldSelf.spec.storage.size || !has(self.status) || !has(self.status.volumeSize) || !isQuantity(self.spec.storage.size) || !isQuantity(self.status.volumeSize) || quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0
         - fieldPath: .spec.archive
-          message: 'spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they respond; if these volumes had an archive before, create a new cluster and load the data into it'
-          rule: '!has(self.spec.archive) || has(oldSelf.spec.archive) || !(has(oldSelf.status) && has(oldSelf.status.incarnation)) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != ''Uploading'')'
+          message: 'spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they respond; if these volumes had an archive before, also set spec.archive.abandon to status.incarnation'
+          rule: '!has(self.spec.archive) || has(oldSelf.spec.archive) || !(has(oldSelf.status) && has(oldSelf.status.incarnation)) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != ''Uploading'') || has(self.spec.archive.abandon)'
         - message: 'role Standby needs feature level 6: raise spec.featureLevel first, and wait until status.featureLevel.current shows it'
           rule: '!(has(oldSelf.status) && has(oldSelf.status.featureLevel) && oldSelf.status.featureLevel.current < 6) || !((has(self.spec.role) && self.spec.role == ''Standby'') || self.spec.tables.exists(t, has(t.role) && t.role == ''Standby'')) || ((has(oldSelf.spec.role) && oldSelf.spec.role == ''Standby'') || oldSelf.spec.tables.exists(t, has(t.role) && t.role == ''Standby''))'
         - fieldPath: .spec.archive

@@ -142,6 +142,36 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              digests:
+                description: Digests of the live shards, for a rehearsal. They are taken if the backup has the annotation `strata.dev/digest-timeout`.
+                items:
+                  description: The digest of a live shard, taken between its checkpoint and the time of the backup.
+                  properties:
+                    index:
+                      default: 0
+                      description: Index of the log entry at which the digest was taken.
+                      format: int64
+                      type: integer
+                    sha256:
+                      default: ''
+                      description: SHA-256 of all records of the shard.
+                      type: string
+                    shard:
+                      default: ''
+                      description: Id of the shard.
+                      type: string
+                    timeMillis:
+                      default: 0
+                      description: Time of that entry, in milliseconds since the Unix epoch.
+                      format: int64
+                      type: integer
+                  type: object
+                type: array
+              digestsStartedAt:
+                description: When the backup began to wait for digests.
+                format: date-time
+                nullable: true
+                type: string
               endedAt:
                 description: When the backup completed or failed.
                 format: date-time

@@ -163,7 +163,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: The conditions `Complete`, `Independent` and `Failed`. `Complete` means that the restored cluster serves clients. `Independent` means that the cluster no longer needs the source archive.
+                description: The conditions `Complete`, `Independent` and `Failed`. `Complete` means that the restored cluster serves clients. `Independent` means that the cluster no longer needs the source archive. `SourceTrimmed` appears while the cluster misses objects of a state that the source no longer keeps.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -208,6 +208,42 @@ spec:
                 format: date-time
                 nullable: true
                 type: string
+              hold:
+                description: The entry to add to `spec.archive.holds` of the source KVCluster, if that is in another namespace or Kubernetes cluster. It has no effect until you do.
+                nullable: true
+                properties:
+                  backup:
+                    description: Name of a backup that stays in the bucket, even if its KVBackup is deleted.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  expires:
+                    description: When the hold ends, such as `2026-03-08T12:00:00Z`.
+                    format: date-time
+                    type: string
+                  incarnation:
+                    description: Id of the incarnation that is read, for the same purpose. By default, the current one.
+                    maxLength: 16
+                    nullable: true
+                    type: string
+                  name:
+                    description: Who needs the archive, such as `staging/orders`.
+                    maxLength: 320
+                    minLength: 1
+                    type: string
+                  time:
+                    description: Time of the state that is read. It only serves to tell whether the hold came too late.
+                    format: date-time
+                    nullable: true
+                    type: string
+                required:
+                - expires
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: 'a hold must expire after its time, and before the year 3000: correct expires'
+                  rule: self.expires < timestamp('3000-01-01T00:00:00Z') && (!has(self.time) || self.time < self.expires)
               observedGeneration:
                 default: 0
                 description: The `metadata.generation` that this status describes.
@@ -345,7 +381,7 @@ spec:
                 - since
                 type: object
               sourceUnusedSince:
-                description: When the restored cluster stopped needing the source archive. The source archive keeps the data that was restored for one day after this time.
+                description: Since when no cluster has needed the source archive for this restore. A source in the same namespace keeps the target for one day after this time.
                 format: date-time
                 nullable: true
                 type: string

@@ -34,6 +34,9 @@ spec:
       jsonPath: .status.newest.time
       name: Newest
       type: date
+    - jsonPath: .status.conditions[?(@.type=="Rehearsed")].reason
+      name: Rehearsal
+      type: string
     - jsonPath: .status.nextRun
       name: Next
       type: string
@@ -67,13 +70,69 @@ spec:
                 - message: 'spec.clusterRef cannot be changed: a schedule is for one cluster; create another KVScheduledBackup'
                   rule: self == oldSelf
               keepFor:
-                description: 'How long each backup is kept. The operator never deletes the newest complete backup, or a backup that a KVRestore needs. Default: the value that the schedule had last, or 720h for a new one.'
+                description: 'How long each backup is kept. The operator never deletes the newest complete backup, or a backup that a KVRestore or a rehearsal needs. Default: the value that the schedule had last, or 720h for a new one.'
                 maxLength: 20
                 nullable: true
                 type: string
                 x-kubernetes-validations:
                 - message: 'spec.keepFor is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
                   rule: self.matches('^[1-9][0-9]*[mh]$')
+              rehearsal:
+                description: If set, a Job regularly restores a new backup into scratch space, and compares it with digests of the live cluster.
+                nullable: true
+                properties:
+                  digestTimeout:
+                    description: 'How long a backup waits for digests. Shards that have none by then are restored, but not compared. Default: 15m.'
+                    maxLength: 20
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'spec.rehearsal.digestTimeout is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
+                      rule: self.matches('^[1-9][0-9]*[mh]$')
+                  every:
+                    description: 'Minimum time between two rehearsed backups. After a failure, the next backup is rehearsed. Default: 168h.'
+                    maxLength: 20
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'spec.rehearsal.every is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
+                      rule: self.matches('^[1-9][0-9]*[mh]$')
+                  maxAge:
+                    description: 'The alert StrataRehearsalOverdue fires if no rehearsal has passed for this long. Default: `timeout`, plus twice the longer of `every` and the time between two backups.'
+                    maxLength: 20
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'spec.rehearsal.maxAge is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
+                      rule: self.matches('^[1-9][0-9]*[mh]$')
+                  podLabels:
+                    additionalProperties:
+                      type: string
+                    description: Labels for the Job's pod, for example for a NetworkPolicy. The pod has none of the nodes' labels.
+                    type: object
+                  scratchClassName:
+                    description: 'StorageClass of an ephemeral volume for the scratch space. Default: an emptyDir on the machine''s own disk.'
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  scratchSize:
+                    description: 'Scratch space that the Job requests. Default: twice the largest checkpoint, plus 1Gi.'
+                    maxLength: 20
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'spec.rehearsal.scratchSize is not a size: write a whole number above zero with a unit, such as 20Gi'
+                      rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                  timeout:
+                    description: 'A rehearsal that takes longer fails. Default: 12h.'
+                    maxLength: 20
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'spec.rehearsal.timeout is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
+                      rule: self.matches('^[1-9][0-9]*[mh]$')
+                type: object
               schedule:
                 description: Cron expression with five fields, in UTC, such as `0 3 * * *`. If several scheduled times were missed, the operator makes only one backup to catch up.
                 maxLength: 200
@@ -97,7 +156,7 @@ spec:
                 type: integer
               conditions:
                 default: []
-                description: The condition `Ready`. It is false if the schedule is invalid or suspended, or if the last backup is blocked or has failed.
+                description: The condition `Ready`. It is false if the schedule is invalid or suspended, or if the last backup is blocked or has failed. With `spec.rehearsal`, the condition `Rehearsed` says whether the last rehearsal passed.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -172,6 +231,89 @@ spec:
                 description: The `metadata.generation` that this status describes.
                 format: int64
                 type: integer
+              rehearsal:
+                description: Results of rehearsals, if `spec.rehearsal` is set.
+                nullable: true
+                properties:
+                  enabledAt:
+                    description: When rehearsals were turned on.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  job:
+                    description: Name of the Job that is running.
+                    nullable: true
+                    type: string
+                  last:
+                    description: The last rehearsal that ended.
+                    nullable: true
+                    properties:
+                      backup:
+                        description: Name of the KVBackup.
+                        type: string
+                      durationSeconds:
+                        description: How long the Job took, in seconds.
+                        format: int64
+                        type: integer
+                      endedAt:
+                        description: When the Job ended.
+                        format: date-time
+                        type: string
+                      message:
+                        description: The verdict. It names a damaged or missing object.
+                        type: string
+                      passed:
+                        description: Whether the backup was restored, and matched all its digests.
+                        type: boolean
+                      reason:
+                        description: '`Passed`, `PartlyCompared` if some shards had no digest, `Damaged`, or `NoVerdict`.'
+                        type: string
+                    required:
+                    - backup
+                    - durationSeconds
+                    - endedAt
+                    - message
+                    - passed
+                    - reason
+                    type: object
+                  lastPassed:
+                    description: The last rehearsal that passed.
+                    nullable: true
+                    properties:
+                      backup:
+                        description: Name of the KVBackup.
+                        type: string
+                      durationSeconds:
+                        description: How long the Job took, in seconds.
+                        format: int64
+                        type: integer
+                      endedAt:
+                        description: When the Job ended.
+                        format: date-time
+                        type: string
+                      message:
+                        description: The verdict. It names a damaged or missing object.
+                        type: string
+                      passed:
+                        description: Whether the backup was restored, and matched all its digests.
+                        type: boolean
+                      reason:
+                        description: '`Passed`, `PartlyCompared` if some shards had no digest, `Damaged`, or `NoVerdict`.'
+                        type: string
+                    required:
+                    - backup
+                    - durationSeconds
+                    - endedAt
+                    - message
+                    - passed
+                    - reason
+                    type: object
+                  maxAgeSeconds:
+                    default: 0
+                    description: '`spec.rehearsal.maxAge` or its default, in seconds.'
+                    format: int64
+                    type: integer
+                type: object
             type: object
         required:
         - spec

@@ -198,6 +198,7 @@ const NO_TARGET: &[(&str, &str)] = &[
     ("storage-node/kv/src/change_stream/request.rs", "arguments of XREAD and XRANGE, which their own parsers read"),
     ("storage-node/lua/src/json.rs", "texts that scripts decode, likewise"),
     ("storage-node/kv/src/command/restore.rs", "it only calls the decoder of the target dumped_values"),
+    ("storage-node/src/cli/rehearse/replay.rs", "a flag of three words, and entries by the decoder of the target log_entries"),
     ("storage-node/src/cli/run/log_bound.rs", "one number of the configuration, which the toml crate reads alone"),
     ("storage-node/engine/src/tablet/rocks/reclaim/blobs.rs", "a text that RocksDB makes in this process"),
     ("storage-node/load/src/parquet/metadata.rs", "a part of Parquet's footer: the loader's tests flip each bit of a file"),

@@ -60,6 +60,7 @@ mod trouble;
 pub use kubernetes::subject;
 
 use crate::bucket;
+use nodes::restoring;
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write,
@@ -69,8 +70,7 @@ use strata_archive::store::{ErrorClass, MemoryObjects, ObjectError};
 use strata_base::{Epoch, PeerId, ShardId, StoreId};
 use strata_crds::{BootstrapPolicy, KVCluster, KVClusterStatus, Reference, Slots};
 use strata_node_api::{
-    ArchiveReport, ClaimState, DiskReport, Member, NodeState, ObjectProblem, Order, OrderKind, Report, RestoreReport, RestoreState,
-    ShardArchive, SourceNeed, Trust,
+    ArchiveReport, ClaimState, DiskReport, Member, NodeState, ObjectProblem, Order, OrderKind, Report, ShardArchive, SourceNeed, Trust,
 };
 use strata_operator::{
     bucket::Inquiry,
@@ -473,20 +473,6 @@ fn needing(words: &[&str]) -> Option<SourceNeed> {
         ["nothing"] => None,
         _ => panic!("no replica needs {words:?}"),
     }
-}
-
-fn restoring(words: &[&str]) -> RestoreReport {
-    let (state, done_bytes, total_bytes) = match words {
-        ["planning"] => (RestoreState::Planning, 0, 0),
-        ["ready"] => (RestoreState::Ready, 100, 100),
-        ["failed", class, message @ ..] => (RestoreState::Failed { class: (*class).to_owned(), message: message.join(" ") }, 0, 0),
-        [part] => {
-            let (done, total) = part.split_once('/').expect("done/total");
-            (RestoreState::Fetching, done.parse().expect("bytes"), total.parse().expect("bytes"))
-        }
-        _ => panic!("no state {words:?}: see the head of decide.rs"),
-    };
-    RestoreReport { state, done_bytes, total_bytes, millis: 1_000, problem: None }
 }
 
 fn archiving(words: &[&str]) -> ArchiveReport {

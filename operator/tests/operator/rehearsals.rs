@@ -9,7 +9,7 @@ use kube::{
 use std::time::Duration;
 use strata_base::Hlc;
 use strata_crds::{ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVScheduledBackup, RecoveryStatus, time_of_millis};
-use strata_node_api::{CheckpointReport, ComparisonReport, ComparisonState, OrderKind, ShardOrigin};
+use strata_node_api::{CheckpointReport, ComparisonReport, ComparisonState, OrderKind, RecordedBackup, ShardOrigin};
 use strata_operator::{
     controllers::{
         backup,
@@ -49,6 +49,11 @@ fn backup_after(state: &ComparisonState, millis: u64) -> (JobPhase, usize, Optio
         held.comparison = Some(ComparisonReport { comparison: 7, index: 12, term: 6, hlc, keys: 1, expires: 0, state });
     }
     assert_eq!(pass(millis, &mut object, &seen), 0);
+    if let Some(time) = object.status.as_ref().and_then(|status| status.time.clone()) {
+        let record = RecordedBackup { name: object.name_any(), time_millis: time.0.as_millisecond() as u64, namespace_uid: String::new() };
+        seen.reports.values_mut().filter_map(|report| report.archive.as_mut()).for_each(|archive| archive.backups.push(record.clone()));
+        pass(millis, &mut object, &seen);
+    }
     let status = object.status.unwrap_or_default();
     (status.phase, status.digests.len(), status.time)
 }
@@ -165,7 +170,7 @@ fn a_rehearsal_that_runs_or_is_forbidden_keeps_its_backup_and_holds_up_no_other(
 fn the_job_has_the_identity_of_the_nodes_and_none_of_their_labels() {
     let mut seen = serving();
     seen.cluster.spec.pod_template = yaml("{labels: {app: orders}, securityContext: {runAsUser: 7}}");
-    let store = yaml("{bucket: strata, pathStyle: false, webIdentity: {roleArn: role, serviceAccountName: bucket}}");
+    let store = yaml("{bucket: strata, pathStyle: false, webIdentity: {roleARN: role, serviceAccountName: bucket}}");
     let object = yaml("{metadata: {name: one}, spec: {clusterRef: {name: orders}}, status: {digests: [{shard: a, index: 9, sha256: b}]}}");
     let template = job(&nightly(), &object, &seen.cluster, &store, &seen.defaults).spec.unwrap_or_default().template;
     let labels = template.metadata.and_then(|metadata| metadata.labels).unwrap_or_default();

@@ -1,8 +1,25 @@
 //! Nodes, as far as decisions see them: they obey at once, and elections turn out as ordered.
 
-use super::{World, archiving, restoring};
+use super::{World, archiving};
 use strata_base::{Epoch, Hlc, ShardId, StoreId};
-use strata_node_api::{CheckpointReport, Member, MemberChange, NodeState, Order, OrderKind, Progress, ShardOrigin, ShardReport, ShardRole};
+use strata_node_api::{
+    CheckpointReport, Member, MemberChange, NodeState, Order, OrderKind, Progress, RestoreReport, RestoreState, ShardOrigin, ShardReport,
+    ShardRole,
+};
+
+pub(super) fn restoring(words: &[&str]) -> RestoreReport {
+    let (state, done_bytes, total_bytes) = match words {
+        ["planning"] => (RestoreState::Planning, 0, 0),
+        ["ready"] => (RestoreState::Ready, 100, 100),
+        ["failed", class, message @ ..] => (RestoreState::Failed { class: (*class).to_owned(), message: message.join(" ") }, 0, 0),
+        [part] => {
+            let (done, total) = part.split_once('/').expect("done/total");
+            (RestoreState::Fetching, done.parse().expect("bytes"), total.parse().expect("bytes"))
+        }
+        _ => panic!("no state {words:?}: see the head of decide.rs"),
+    };
+    RestoreReport { state, done_bytes, total_bytes, millis: 1_000, problem: None }
+}
 
 impl World {
     /// A node does what it is ordered to.
@@ -74,12 +91,17 @@ impl World {
                     survivor: None,
                 };
                 node.shards.push(held);
-                let first = members[0].store;
-                let holders = self.nodes.values().filter(|node| node.shards.iter().any(|held| held.shard == *shard)).count();
-                if holders > members.len() / 2 {
-                    self.elect(*shard, first);
-                }
+                self.elect_first(*shard, members);
             }
+        }
+    }
+
+    /// The first member leads once a majority has the shard.
+    fn elect_first(&mut self, shard: ShardId, members: &[Member]) {
+        let first = members[0].store;
+        let holders = self.nodes.values().filter(|node| node.shards.iter().any(|held| held.shard == shard)).count();
+        if holders > members.len() / 2 {
+            self.elect(shard, first);
         }
     }
 
