@@ -17,7 +17,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use strata_base::{Hlc, ShardId};
+use strata_base::{Hlc, IncarnationId, ShardId};
 use strata_e2e::history::{Call, Fate, History, Operation};
 use strata_engine::tablet::Tablet;
 use strata_kv::{Reply, command};
@@ -46,6 +46,8 @@ pub(crate) struct Ledger {
     known: BTreeSet<String>,
     /// Shards of which it is known what this life begins with.
     inherited: BTreeSet<ShardId>,
+    /// The incarnation that this life's first tablet was restored for, and the number of acknowledged commands then.
+    heir: Option<(IncarnationId, u64)>,
     pub(crate) acknowledged: u64,
     pub(crate) unknown: u64,
     /// Commands that were refused: by a full disk, or since one may not write as much.
@@ -96,6 +98,7 @@ impl Ledger {
     pub(super) fn begin_life(&mut self) {
         self.account = Account::default();
         self.life += 1;
+        self.heir = None;
     }
 
     /// A tablet has reached its cut, with all commands up to `hlc`: the first of its shard says what clients of this life begin with.
@@ -104,6 +107,11 @@ impl Ledger {
         if !is_known || !self.inherited.insert(shard) {
             return;
         }
+        // A restore may begin again, but only if it has answered nobody.
+        if self.heir.is_some_and(|(heir, acknowledged)| heir != cluster.id.incarnation && acknowledged == self.acknowledged) {
+            self.begin_life();
+        }
+        self.heir.get_or_insert((cluster.id.incarnation, self.acknowledged));
         let keys: Vec<String> = self.known.iter().filter(|key| cluster.shard_of(key) == shard).cloned().collect();
         let now = cx.now();
         for key in keys {
