@@ -227,6 +227,7 @@ spec:
                     - ForeignOwner
                     - ArchiveMissing
                     - CheckpointFailing
+                    - ArchiveFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing

@@ -3831,6 +3831,7 @@ spec:
                       - ForeignOwner
                       - ArchiveMissing
                       - CheckpointFailing
+                      - ArchiveFailing
                       - VolumesBehind
                       - Forked
                       - SecretMissing
@@ -4101,6 +4102,7 @@ spec:
                               - ForeignOwner
                               - ArchiveMissing
                               - CheckpointFailing
+                              - ArchiveFailing
                               - VolumesBehind
                               - Forked
                               - SecretMissing

@@ -166,6 +166,7 @@ spec:
                     - ForeignOwner
                     - ArchiveMissing
                     - CheckpointFailing
+                    - ArchiveFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing

@@ -322,6 +322,7 @@ spec:
                     - ForeignOwner
                     - ArchiveMissing
                     - CheckpointFailing
+                    - ArchiveFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing

@@ -106,7 +106,7 @@ spec:
                   podLabels:
                     additionalProperties:
                       type: string
-                    description: Labels for the Job's pod, for example for a NetworkPolicy. The pod has none of the nodes' labels.
+                    description: Labels for the Job's pod, for example for a NetworkPolicy. Those below `strata.dev/` are ignored.
                     type: object
                   scratchClassName:
                     description: 'StorageClass of an ephemeral volume for the scratch space. Default: an emptyDir on the machine''s own disk.'
@@ -261,10 +261,10 @@ spec:
                         description: The verdict. It names a damaged or missing object.
                         type: string
                       passed:
-                        description: Whether the backup was restored, and matched all its digests.
+                        description: Whether the backup was restored, at least one shard was compared, and none differed.
                         type: boolean
                       reason:
-                        description: '`Passed`, `PartlyCompared` if some shards had no digest, `Damaged`, or `NoVerdict`.'
+                        description: '`Passed`, `PartlyCompared` or `NotCompared` if some or all shards had no usable digest, `Damaged`, or `NoVerdict`.'
                         type: string
                     required:
                     - backup
@@ -293,10 +293,10 @@ spec:
                         description: The verdict. It names a damaged or missing object.
                         type: string
                       passed:
-                        description: Whether the backup was restored, and matched all its digests.
+                        description: Whether the backup was restored, at least one shard was compared, and none differed.
                         type: boolean
                       reason:
-                        description: '`Passed`, `PartlyCompared` if some shards had no digest, `Damaged`, or `NoVerdict`.'
+                        description: '`Passed`, `PartlyCompared` or `NotCompared` if some or all shards had no usable digest, `Damaged`, or `NoVerdict`.'
                         type: string
                     required:
                     - backup

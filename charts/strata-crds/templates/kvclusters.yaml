@@ -3833,6 +3833,7 @@ spec:
                       - ForeignOwner
                       - ArchiveMissing
                       - CheckpointFailing
+                      - ArchiveFailing
                       - VolumesBehind
                       - Forked
                       - SecretMissing
@@ -4103,6 +4104,7 @@ spec:
                               - ForeignOwner
                               - ArchiveMissing
                               - CheckpointFailing
+                              - ArchiveFailing
                               - VolumesBehind
                               - Forked
                               - SecretMissing

@@ -168,6 +168,7 @@ spec:
                     - ForeignOwner
                     - ArchiveMissing
                     - CheckpointFailing
+                    - ArchiveFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing

@@ -324,6 +324,7 @@ spec:
                     - ForeignOwner
                     - ArchiveMissing
                     - CheckpointFailing
+                    - ArchiveFailing
                     - VolumesBehind
                     - Forked
                     - SecretMissing
