@@ -94,7 +94,7 @@ fn cold_values_must_be_copied_or_given_up_also_without_spec_tiering() {
         } else {
             seen.cluster.status.get_or_insert_default().tiering.get_or_insert_default().cold_keys = 1;
             // No leader counts them in this pass.
-            seen.cluster.status = Some(decide(&seen).status);
+            seen.cluster.status.get_or_insert_default().tiering = decide(&seen).status.tiering;
         }
         let incarnation = seen.state().expect("it has begun").incarnation;
         assert!(!begins(&seen, &[]));

@@ -249,7 +249,7 @@ mod tests {
             (replica.recovery.stage, replica.recovery.accepted_hole) = (Stage::Working, accepted_hole);
             finish(replica, cx, Ok(Some(ArchiveEnd { cut: Cut::default(), hole: Some(hole), checkpoint: None, cluster: None })));
             reported = replica.recovery.hole;
-            assert_eq!(replica.group.last_index(), last + u64::from(reported.is_none()), "only a recovery appends an entry");
+            assert_eq!(replica.group.committed(), last + u64::from(reported.is_none()), "only a recovery commits an entry");
         });
         reported
     }
