@@ -239,7 +239,9 @@ impl Founder {
             if archive.problem.as_ref().is_some_and(|problem| problem.attempts == 0) && self.waited_ms(now_ms) < limits::CHECK_MILLIS_MAX {
                 return Ok(Some(format!("checking the archive {}", self.path())));
             }
-            return Err(format!("{conflict}; to read the folder all the same, add --serve-unarchived"));
+            return Err(format!(
+                "{conflict}; to read the folder all the same, add --serve-unarchived; to begin a new archive, see --abandon"
+            ));
         }
         let is_compared = |shard: &ShardReport| shard.archive.as_ref().is_some_and(|archive| archive.recovery_latest_millis > 0);
         if archive.problem.is_some() || (archive.is_registered && report.shards.iter().all(is_compared)) {

@@ -153,6 +153,9 @@ async fn rehearse(arguments: &Arguments, settings: &config::Archive, scratch: &P
         let digest = arguments.digest.iter().find(|digest| digest.shard == wanted.shard);
         let checked = shard::check(&reader, &plan, wanted, digest.cloned(), &folder).await?;
         fs::remove_dir_all(&folder).map_err(Failure::of_scratch)?;
+        if let Some(digest) = digest.filter(|_| !checked.is_compared) {
+            tell(&format!("shard {} is not compared: its digest is older than its checkpoint", digest.shard));
+        }
         compared += usize::from(checked.is_compared);
         keys += checked.keys;
         cold += checked.segments;

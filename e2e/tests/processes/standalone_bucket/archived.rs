@@ -202,6 +202,8 @@ fn a_folder_whose_bucket_is_gone_begins_a_new_archive() -> Result<(), Failure> {
 
         node.refuses(&bucket(&other, "--path alone --abandon alone"), &["names the old path"]).await?;
         node.refuses(&bucket(&other, "--path anew --abandon mistyped"), &["is archived", "--path alone"]).await?;
+        node.refuses(&bucket(&other, "--path alone/anew --abandon alone"), &["outside it"]).await?;
+        look.refuses(&bucket(&other, "--path anew --abandon alone"), &["correct --data"]).await?;
         node.refuses(&bucket(&other, "--path used --abandon alone"), &["is not empty"]).await?;
         for count in ["1", "2"] {
             node.start(&bucket(&other, "--path anew --abandon alone")).await?;

@@ -138,8 +138,8 @@ impl Arguments {
         if !is_archived && (self.retention.is_some() || self.serve_unarchived) {
             return Err("--retention and --serve-unarchived are for a node that archives: add --path".into());
         }
-        if self.abandon.is_some() && (!is_archived || self.abandon.as_deref() == self.bucket.path()) {
-            return Err("--abandon names the old path: name another one for the new archive with --path".into());
+        if self.abandon.as_ref().is_some_and(|old| self.bucket.path().is_none_or(|new| format!("{new}/").starts_with(&format!("{old}/")))) {
+            return Err("--abandon names the old path: name one outside it for the new archive with --path".into());
         }
         match self.from.as_deref().or(self.bucket.path()) {
             Some(path) => {

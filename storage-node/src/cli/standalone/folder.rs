@@ -60,6 +60,9 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
         }
     };
     let plan = if let Some(Beginning::Restored { plan, .. }) = &beginning { Some(plan) } else { None };
+    if arguments.abandon.is_some() && !folder.has_joined && founding.is_none() && plan.is_none() {
+        return Err(format!("{} is a new data folder, and has no archive to abandon: correct --data", folder.name).into());
+    }
     let first = founding.as_ref().map(|founding| &founding.first);
     if let Some((tables, shards)) =
         plan.map(|plan| (&plan.tables, plan.shards.len())).or(first.map(|first| (&first.tables, first.shards.len())))
@@ -88,7 +91,7 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
     }
     let (is_new, has_moved) = (founding != folder.founding, founding != folder.founding && is_published);
     if let Some(founding) = founding.as_ref().filter(|_| is_new && !has_moved) {
-        check_successor(config, founding, level).await?;
+        check_successor(arguments, config, founding, level).await?;
         store_founding(data, founding)?;
     }
     // These are stored together with the membership, so a first start that is interrupted leaves no folder that counts as an old one.
@@ -117,9 +120,12 @@ fn inspect(data: &Path, disk: &Disk) -> Result<Folder, Failure> {
 }
 
 /// An archive that replaces another has the same incarnation, so it would take any remains of that one for its own.
-async fn check_successor(config: &Config, founding: &Founding, level: FeatureLevel) -> Result<(), Failure> {
+async fn check_successor(arguments: &Arguments, config: &Config, founding: &Founding, level: FeatureLevel) -> Result<(), Failure> {
     let Some(archive) = config.archive.as_ref().filter(|_| !founding.first.archive_epoch().is_first()) else { return Ok(()) };
     let (needed, path) = (FeatureLevel::NEW_ARCHIVES, &archive.path);
+    if arguments.abandon.is_none() {
+        return Err("this folder was interrupted while it began a new archive: repeat the command with --abandon".into());
+    }
     if level < needed {
         return Err(format!("a new archive needs feature level {needed}: add --feature-level {needed}").into());
     }
