@@ -95,7 +95,10 @@ pub(super) fn without_state(seen: &Observation, decision: &mut Decision) {
         match restore_plan::rebuild(seen, &life) {
             Ok(Some(plan)) => return persist(seen, decision, life.cluster, life.incarnation, plan),
             Ok(None) => {}
-            Err(waiting) => return decision.status.waiting.push(waiting.to_owned()),
+            Err(waiting) => {
+                decision.status.waiting.push(waiting.to_owned());
+                return unfinished::keep_confirmed(seen, decision);
+            }
         }
     }
     if !unfinished::abandon(seen, decision) && !resume_founding(seen, decision) {

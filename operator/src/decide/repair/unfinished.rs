@@ -68,6 +68,13 @@ pub(in crate::decide) fn abandon(seen: &Observation, decision: &mut Decision) ->
     true
 }
 
+/// Keeps the loss that earlier passes have confirmed while the bucket is read again: only such a later read lets [`abandon`] act.
+pub(in crate::decide) fn keep_confirmed(seen: &Observation, decision: &mut Decision) {
+    if Stuck::find(seen).is_some_and(|stuck| stuck.is_unused()) && lost_shards::check_silence(seen).is_ok() {
+        decision.status.problems.extend(known(seen, ErrorClass::ShardsLost, FINDING).cloned());
+    }
+}
+
 /// Hands an incarnation that must keep its volumes to the repairs of a running cluster.
 pub(in crate::decide) fn hand_over(seen: &Observation, epoch: Epoch, decision: &mut Decision) {
     let Some(stuck) = Stuck::find(seen) else { return };
