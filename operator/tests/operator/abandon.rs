@@ -1,6 +1,7 @@
 //! When `spec.archive.abandon` begins a new archive, and when it must not.
 
 use crate::decide::seen_after;
+use kube::ResourceExt;
 use std::sync::Arc;
 use strata_archive::format::{
     documents::{ClusterDocument, Document},
@@ -12,6 +13,7 @@ use strata_operator::{
     bucket::{Ask, Finding, Inquiry, Question},
     decide::decide,
     decision::Act,
+    names::ANNOTATION_FINGERPRINT,
     observation::Observation,
 };
 
@@ -91,6 +93,12 @@ fn cold_values_must_be_copied_or_given_up_also_without_spec_tiering() {
         let mut seen = abandoned("");
         if is_declared {
             seen.cluster.spec.tiering = Some(strata_crds::Tiering::default());
+            // The nodes have this setting already.
+            for act in decide(&seen).acts {
+                let Act::Apply(object) = act else { continue };
+                let key = (object.types.clone().unwrap_or_default().kind, object.name_any());
+                seen.applied.insert(key, object.annotations()[ANNOTATION_FINGERPRINT].clone());
+            }
         } else {
             seen.cluster.status.get_or_insert_default().tiering.get_or_insert_default().cold_keys = 1;
             // No leader counts them in this pass.
