@@ -26,7 +26,7 @@ mod records;
 mod review;
 mod sweep;
 
-pub use earlier::{EarlierOrders, EarlierOutcome, EarlierTrim};
+pub use earlier::{EarlierOrders, EarlierOutcome, EarlierSwept, EarlierTrim};
 pub use horizon::Horizon;
 pub use review::{Review, Subject};
 pub use sweep::Sweep;

@@ -165,6 +165,16 @@ impl Layout {
         format!("{}/{incarnation}/seg/{shard}/", self.path)
     }
 
+    /// What the checkpoint documents of all shards begin with.
+    pub(crate) fn all_checkpoints_prefix(&self, incarnation: IncarnationId) -> String {
+        format!("{}/{incarnation}/ckpt/", self.path)
+    }
+
+    /// What the segments of all shards begin with.
+    pub(crate) fn all_segments_prefix(&self, incarnation: IncarnationId) -> String {
+        format!("{}/{incarnation}/seg/", self.path)
+    }
+
     /// What the keys of the records of backups begin with.
     pub fn backup_prefix(&self, incarnation: IncarnationId) -> String {
         format!("{}/{incarnation}/backup/", self.path)

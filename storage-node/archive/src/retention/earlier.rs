@@ -9,9 +9,13 @@
 //! floor, and the segments that any kept state names. Origins and backups are planned under the remains that were agreed before, so new remains
 //! name only objects that older ones keep, and a late DELETE does no harm.
 
-mod sweep;
+mod copied;
+mod roots;
+mod segments;
 #[cfg(test)]
 mod tests;
+
+pub use roots::EarlierSwept;
 
 use super::{Subject, review::review};
 use crate::{
@@ -20,7 +24,7 @@ use crate::{
     read::survey::{IncarnationSurvey, Source, Survey, read_lineage},
     restore::{Options, Plan, Selection, Target, read_and_plan},
     store::ObjectError,
-    task::{Client, Task},
+    task::{Client, Progress, Task},
     verify::RowDecoder,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +56,8 @@ pub struct EarlierOutcome {
     pub obstacles: Vec<String>,
     /// The number of deleted objects.
     pub removed: u64,
+    /// For the next pass of the same owner.
+    pub swept: EarlierSwept,
 }
 
 /// One pass over the earlier incarnations of a path.
@@ -60,10 +66,17 @@ pub struct EarlierTrim(Task<EarlierOutcome>);
 
 impl EarlierTrim {
     /// By the newest `document` of the `owner`, which is agreed and reads back. Begins with the first [`TaskEvent::Tick`].
-    pub fn new(owner: ParentReference, document: ClusterDocument, orders: EarlierOrders, unix_ms: u64, decoder: RowDecoder) -> EarlierTrim {
+    pub fn new(
+        owner: ParentReference,
+        document: ClusterDocument,
+        orders: EarlierOrders,
+        swept: EarlierSwept,
+        unix_ms: u64,
+        decoder: RowDecoder,
+    ) -> EarlierTrim {
         let task = Task::new(|client| async move {
             let lineage = read_lineage(&client, owner.place, owner.path).await;
-            Pass { client, lineage, document, orders, unix_ms, decoder }.run().await
+            Pass { client, lineage, document, orders, unix_ms, decoder, removed: Progress::default() }.run(swept).await
         });
         EarlierTrim(task.with_attempts(ATTEMPTS_MAX))
     }
@@ -96,6 +109,7 @@ struct Pass {
     orders: EarlierOrders,
     unix_ms: u64,
     decoder: RowDecoder,
+    removed: Progress<u64>,
 }
 
 /// What children need of their ancestors.
@@ -107,12 +121,12 @@ struct Origins {
 }
 
 impl Pass {
-    async fn run(self) -> EarlierOutcome {
+    async fn run(self, swept: EarlierSwept) -> EarlierOutcome {
         let earlier = match self.earlier() {
             Ok(earlier) => earlier,
             Err(why) => return stopped(why),
         };
-        let (mut outcome, mut all) = (EarlierOutcome::default(), self.lineage.remains());
+        let (mut outcome, mut all) = (EarlierOutcome { swept, ..EarlierOutcome::default() }, self.lineage.remains());
         let origins = self.origins(earlier.values().all(|found| found.is_expired())).await;
         for (id, found) in &earlier {
             let listed = |backup: &Backup| Backup { checkpoints: BTreeMap::new(), log: BTreeMap::new(), ..backup.clone() };

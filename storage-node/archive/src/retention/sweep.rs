@@ -1,4 +1,4 @@
-//! The removal of what an agreed document does not keep.
+//! The removal of what an agreed document does not keep, of its own incarnation or of an earlier one.
 //!
 //! The checkpoints that name a file are consecutive, from the one in its tag on. So the two kept checkpoints around an old one decide about its
 //! files, and those of other backups are not read.
@@ -8,7 +8,7 @@ use crate::{
     Call, Place, TaskEvent,
     format::{
         documents::{Backup, Digest, ParentReference, Retention},
-        layout::{Layout, LifeId, Name, ObjectId, checkpoint_tag},
+        layout::{Layout, LifeId, NUMBER_MAX, Name, ObjectId, checkpoint_tag},
         log_ranges::LogRanges,
     },
     limits::SWEEP_CALLS_MAX,
@@ -17,7 +17,10 @@ use crate::{
     task::{Object, Progress, Task},
 };
 use futures_util::future::join_all;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 use strata_base::{IncarnationId, ShardId};
 
 /// How often a request is repeated before the sweep is given up: some minutes.
@@ -25,6 +28,9 @@ const TRIES_MAX: u32 = 60;
 
 /// The files of a shard that is gone are looked for up to this checkpoint: one a minute for two years.
 const GONE_CHECKPOINTS_MAX: u64 = 1 << 20;
+
+/// The first kept number of a shard or a life of which only backups and origins keep anything.
+pub(super) const NONE_KEPT: u64 = NUMBER_MAX;
 
 /// The maximum number of a shard's backup checkpoints that are read only to find files which no document names. Each floor picks others.
 const SAMPLED_MAX: usize = 8;
@@ -44,9 +50,8 @@ impl Sweep {
     pub fn new(place: Place, layout: Layout, incarnation: IncarnationId, retention: &Retention) -> Sweep {
         let (swept, removed, obstacles) = (Progress::default(), Progress::default(), Obstacles::default());
         let task = Task::new(|client| {
-            let source = Source::new(&client.limited(SWEEP_CALLS_MAX), ParentReference { place, path: layout, incarnation });
-            let (named, settled, damaged) = Default::default();
-            let sweeper = Sweeper { source, named, settled, damaged, removed: removed.clone(), obstacles: obstacles.clone() };
+            let source = Source::new(&client, ParentReference { place, path: layout, incarnation });
+            let sweeper = Sweeper { reads_ahead: true, ..Sweeper::new(&source, &removed, &obstacles) };
             sweeper.run(retention.clone(), swept.clone())
         });
         Sweep { task: task.with_attempts(TRIES_MAX), swept, removed, obstacles }
@@ -86,8 +91,38 @@ impl Sweep {
     }
 }
 
-struct Sweeper {
+/// The log that an incarnation keeps.
+#[derive(Clone, Debug, Default)]
+pub(super) struct KeptLog {
+    /// The first kept object of each life; of one that is not named, all are kept.
+    pub(super) firsts: BTreeMap<LifeId, u64>,
+    /// The objects that backups and origins keep.
+    pub(super) held: LogRanges,
+}
+
+impl KeptLog {
+    pub(super) fn of(kept: &Retention) -> KeptLog {
+        KeptLog { firsts: kept.log.clone(), held: kept.backup_log() }
+    }
+
+    /// The numbers among which a life has garbage that it did not have under `swept`.
+    fn freed_since(&self, swept: &KeptLog, life: LifeId) -> Range<u64> {
+        let [first, end] = [self, swept].map(|log| log.firsts.get(&life).copied().unwrap_or(0));
+        let Some(start) = swept.held.first_not_in(&self.held, life) else { return end..first };
+        if end < first {
+            return start.min(end)..first;
+        }
+        let is_held = |from, to| self.held.at_or_before(life, from).is_some_and(|(_, last)| to <= last);
+        let released = swept.held.ranges().filter(|(of, from, to)| *of == life && !is_held(*from, *to));
+        start..released.map(|(.., to)| to.saturating_add(1)).max().unwrap_or(0).min(first)
+    }
+}
+
+/// Deletes the garbage of one incarnation. Its checkpoints must be swept before its files.
+pub(super) struct Sweeper {
     source: Source,
+    /// Whether the checkpoints behind the first kept one are read, so that the files of failed uploads go before the floor passes them.
+    reads_ahead: bool,
     /// The files of the kept checkpoints that were read.
     named: BTreeSet<ObjectId>,
     /// Ranges of tags, first and last: a file that was uploaded for one of these checkpoints is in `named`, or is garbage.
@@ -99,6 +134,12 @@ struct Sweeper {
 }
 
 impl Sweeper {
+    pub(super) fn new(source: &Source, removed: &Progress<u64>, obstacles: &Obstacles) -> Sweeper {
+        let source = Source::new(&source.client.limited(SWEEP_CALLS_MAX), source.at.clone());
+        let (named, settled, damaged) = Default::default();
+        Sweeper { source, reads_ahead: false, named, settled, damaged, removed: removed.clone(), obstacles: obstacles.clone() }
+    }
+
     async fn run(mut self, mut kept: Retention, swept: Progress<Retention>) -> Result<(), ObjectError> {
         let ParentReference { path, incarnation, .. } = self.source.at.clone();
         if !kept.checkpoints.is_empty() || !kept.log.is_empty() {
@@ -108,32 +149,63 @@ impl Sweeper {
             }
         }
         for (shard, first) in &kept.checkpoints {
-            self.sweep_shard(*shard, *first, &kept).await;
+            self.sweep_shard(*shard, *first, &kept, &BTreeSet::new()).await;
         }
         for shard in &kept.gone {
-            self.settled.insert(checkpoint_tag(*shard, 0), checkpoint_tag(*shard, GONE_CHECKPOINTS_MAX));
+            self.settle(*shard, 0, GONE_CHECKPOINTS_MAX);
             self.remove_listed(path.checkpoint_prefix(incarnation, *shard), |_| true).await;
             self.remove_listed(path.segment_prefix(incarnation, *shard), |_| true).await;
         }
         let swept = self.with_released(swept.get(), &kept).await;
-        let (held, held_before) = (kept.backup_log(), swept.backup_log());
-        for (life, first) in &kept.log {
-            let end = swept.log.get(life).copied().unwrap_or(0);
-            let start = held_before.first_not_in(&held, *life).map_or(end, |released| released.min(end));
-            if start < *first {
-                self.sweep_log(*life, start, *first, &held).await;
-            }
-        }
-        if !self.settled.is_empty() {
-            self.remove_listed(path.file_prefix(incarnation), |name| self.is_unnamed_file(name)).await;
-        }
-        self.remove(&self.damaged).await;
+        self.sweep_lives(&KeptLog::of(&kept), &KeptLog::of(&swept)).await;
+        self.sweep_files().await;
         if kept.floor_ms > swept.floor_ms || !swept.backups.is_empty() {
-            let records: BTreeSet<ObjectId> = kept.backups.iter().filter_map(|backup| backup.object).collect();
-            let is_garbage = |name| matches!(name, Name::Backup(_, object) if object.tag() < kept.floor_ms && !records.contains(&object));
-            self.remove_listed(path.backup_prefix(incarnation), is_garbage).await;
+            self.sweep_records(&kept, kept.floor_ms).await;
         }
         Ok(())
+    }
+
+    /// Removes the log that has become garbage since a complete sweep by `swept`.
+    pub(super) async fn sweep_lives(&self, kept: &KeptLog, swept: &KeptLog) {
+        for life in kept.firsts.keys() {
+            let Range { start, end } = kept.freed_since(swept, *life);
+            if start < end {
+                self.sweep_log(*life, start, end, &kept.held).await;
+            }
+        }
+    }
+
+    /// Removes the files that only their tags show to be garbage, and then the damaged documents that may have named them.
+    pub(super) async fn sweep_files(&self) {
+        let ParentReference { path, incarnation, .. } = &self.source.at;
+        if !self.settled.is_empty() {
+            self.remove_listed(path.file_prefix(*incarnation), |name| self.is_unnamed_file(name)).await;
+        }
+        self.remove(&self.damaged).await;
+    }
+
+    /// Removes the records of backups that were written under a floor before `floor_ms`, and that are not kept.
+    pub(super) async fn sweep_records(&self, kept: &Retention, floor_ms: u64) {
+        let ParentReference { path, incarnation, .. } = &self.source.at;
+        let records: BTreeSet<ObjectId> = kept.backups.iter().filter_map(|backup| backup.object).collect();
+        let is_garbage = |name| matches!(name, Name::Backup(_, object) if object.tag() < floor_ms && !records.contains(&object));
+        self.remove_listed(path.backup_prefix(*incarnation), is_garbage).await;
+    }
+
+    /// Removes all checkpoints but `bases`, even of shards that no document names. All other files become garbage, whatever their tags.
+    pub(super) async fn sweep_all_shards(&mut self, bases: &BTreeSet<(ShardId, u64)>) {
+        let mut are_all_read = true;
+        for &(shard, number) in bases {
+            if !self.read_kept(shard, number, number).await {
+                self.note_lost(shard, number, "delete the backup that needs it");
+                are_all_read = false;
+            }
+        }
+        if are_all_read {
+            self.settled = [(0, u64::MAX)].into();
+        }
+        let prefix = self.source.at.path.all_checkpoints_prefix(self.source.at.incarnation);
+        self.remove_listed(prefix, |name| matches!(name, Name::Checkpoint(_, shard, number) if !bases.contains(&(shard, number)))).await;
     }
 
     /// What the last sweep was by, with the records of the backups that may hold less now. Without one of them, no sweep counts as done.
@@ -143,9 +215,10 @@ impl Sweeper {
         if swept.backups.iter().any(|backup| backup.unread().is_some()) { Retention::default() } else { swept }
     }
 
-    /// Removes the checkpoints before `first` that no backup holds.
-    async fn sweep_shard(&mut self, shard: ShardId, first: u64, retention: &Retention) {
+    /// Removes the checkpoints before `first` that no backup holds and that are not `pinned`.
+    pub(super) async fn sweep_shard(&mut self, shard: ShardId, first: u64, retention: &Retention, pinned: &BTreeSet<(ShardId, u64)>) {
         let held = retention.backups.iter().filter_map(|backup| backup.checkpoints.get(&shard).copied());
+        let held = held.chain(pinned.range((shard, 0)..(shard, first)).map(|(_, number)| *number));
         let kept = Vec::from_iter(held.filter(|number| *number < first).chain([first]).collect::<BTreeSet<u64>>());
         // The old checkpoints, by the kept ones before and behind them.
         let mut gaps: BTreeMap<(Option<u64>, u64), Vec<u64>> = BTreeMap::new();
@@ -164,7 +237,7 @@ impl Sweeper {
             }
             from = number + 1;
         }
-        while self.read_kept(shard, from, from).await {
+        while self.reads_ahead && self.read_kept(shard, from, from).await {
             from += 1;
         }
 
@@ -175,9 +248,13 @@ impl Sweeper {
                 let backup = retention.backups.iter().find(|backup| backup.checkpoints.get(&shard) == Some(&number));
                 let wait = "wait until a later checkpoint is older than the retention";
                 let remedy = backup.map_or(wait.to_owned(), |backup| format!("delete the backup {}", backup.name));
-                self.obstacles.note_lost(&self.source.checkpoint_key(shard, number), "the files that it might name stay", &remedy);
+                self.note_lost(shard, number, &remedy);
             }
         }
+    }
+
+    fn note_lost(&self, shard: ShardId, number: u64, remedy: &str) {
+        self.obstacles.note_lost(&self.source.checkpoint_key(shard, number), "the files that it might name stay", remedy);
     }
 
     /// The numbers of a shard's checkpoint documents before `end`.
@@ -198,10 +275,18 @@ impl Sweeper {
 
     /// Notes the files of a checkpoint, which is the first kept one from `from` on. Returns whether it can be read.
     async fn read_kept(&mut self, shard: ShardId, from: u64, number: u64) -> bool {
+        if number == NONE_KEPT {
+            self.settle(shard, from, GONE_CHECKPOINTS_MAX);
+            return true;
+        }
         let Object::Whole(document) = self.source.checkpoint(shard, number).await else { return false };
         self.named.extend(document.files.iter().map(|file| file.object));
-        self.settled.insert(checkpoint_tag(shard, from), checkpoint_tag(shard, number));
+        self.settle(shard, from, number);
         true
+    }
+
+    fn settle(&mut self, shard: ShardId, first: u64, last: u64) {
+        self.settled.insert(checkpoint_tag(shard, first), checkpoint_tag(shard, last));
     }
 
     /// Removes the files that only old checkpoints name, and then the document that names them. `unread` is the kept checkpoint before them, if
@@ -257,7 +342,7 @@ impl Sweeper {
         matches!(name, Name::File(_, object, _) if is_settled(object.tag()) && !self.named.contains(&object))
     }
 
-    async fn remove_listed(&self, prefix: String, is_garbage: impl Fn(Name) -> bool) {
+    pub(super) async fn remove_listed(&self, prefix: String, is_garbage: impl Fn(Name) -> bool) {
         let Source { client, at } = &self.source;
         let mut pages = client.pages(&at.place, prefix, None);
         while let Some(page) = pages.next().await {
@@ -280,4 +365,22 @@ impl Sweeper {
 fn sample(kept: &[u64], floor_ms: u64) -> impl Iterator<Item = u64> {
     let Digest([high, low, ..]) = Digest::of(&floor_ms.to_be_bytes());
     kept.iter().copied().cycle().skip((usize::from(high) * 256 + usize::from(low)) % kept.len()).take(SAMPLED_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_release_lists_none_of_the_log_that_later_backups_hold() {
+        let life = LifeId(1);
+        let log = |backups: Range<u64>, first| {
+            let mut held = LogRanges::default();
+            backups.for_each(|day| held.insert(life, (day * 86_400, day * 86_400 + 3_599), 0));
+            KeptLog { firsts: [(life, first)].into(), held }
+        };
+        assert_eq!(log(1..365, NONE_KEPT).freed_since(&log(0..365, NONE_KEPT), life), 0..3_600);
+        assert_eq!(log(1..365, 100).freed_since(&log(0..365, 100), life), 0..100);
+        assert_eq!(log(1..365, 9_000).freed_since(&log(0..365, 5_000), life), 0..9_000);
+    }
 }

@@ -1,8 +1,10 @@
 //! Paths with several incarnations, under the real review, sweep, planner and verifier.
 
+mod copied;
+mod cost;
 mod model;
 
-use super::EarlierTrim;
+use super::{EarlierSwept, EarlierTrim};
 use crate::{
     format::{
         documents::{Document, ShardDocument},
@@ -264,7 +266,8 @@ fn a_pass_reads_no_more_checkpoints_as_the_owner_makes_backups() {
     for day in 0..3 {
         model.back_up(&format!("day-{day}"));
         model.run(1, true);
-        let (mut trim, mut reads) = (EarlierTrim::new(at(2), model.now.document.clone(), model.orders.clone(), model.now.ms, DECODER), 0);
+        let (mut trim, mut reads) =
+            (EarlierTrim::new(at(2), model.now.document.clone(), model.orders.clone(), EarlierSwept::default(), model.now.ms, DECODER), 0);
         model.serve(|event| {
             let calls = trim.step(0, event);
             reads += calls.iter().filter(|call| matches!(layout().parse(call.request.key()), Ok(Name::Checkpoint(..)))).count();

@@ -64,6 +64,7 @@ impl Retaining {
         let earlier = &mut self.earlier;
         (earlier.began_with, earlier.agreed) = ((kept.floor_ms, released.clone()), kept.earlier.clone());
         (earlier.is_done, earlier.outcome.proposal) = (false, None);
-        Some(Work::Earlier(Box::new(EarlierTrim::new(owner, document.clone(), EarlierOrders { spared, released }, unix_ms, DECODER))))
+        let (orders, swept) = (EarlierOrders { spared, released }, earlier.outcome.swept.clone());
+        Some(Work::Earlier(Box::new(EarlierTrim::new(owner, document.clone(), orders, swept, unix_ms, DECODER))))
     }
 }

@@ -10,14 +10,14 @@ use crate::{
         layout::{LifeId, Name, ObjectId, checkpoint_tag},
         segment::SegmentWriter,
     },
-    retention::{EarlierOrders, EarlierTrim, Horizon, Review, Subject, Sweep},
-    store::{PerMille, SimulatedObjects},
+    retention::{EarlierOrders, EarlierSwept, EarlierTrim, Horizon, Review, Subject, Sweep},
+    store::{PerMille, Request, SimulatedObjects},
     testing::{World, at, entry, layout, owner, place},
     verify::{RowDecoder, SEGMENTS_FILE, SegmentRow},
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, StoreId, TableId};
+use strata_base::{ArchiveEpoch, FeatureLevel, Hlc, IncarnationId, ShardId, StoreId, TableId};
 
 pub(super) const DAY_MS: u64 = 24 * 3_600_000;
 pub(super) const RETENTION_DAYS: u64 = 8;
@@ -65,6 +65,9 @@ pub(super) struct Model {
     pub(super) days: Vec<State>,
     pub(super) backups: BTreeMap<String, State>,
     pub(super) orders: EarlierOrders,
+    swept: EarlierSwept,
+    /// The requests of the last pass over earlier incarnations.
+    pub(super) requests: Vec<Request>,
     /// Those of the last trim.
     pub(super) obstacles: Vec<String>,
     /// Own segments that left their tablets, with the times at which they came and left.
@@ -82,8 +85,8 @@ impl Model {
         document.raise_level(FeatureLevel::NEWEST);
         world.put(Name::Cluster(document.incarnation, 0), document.encode());
         let now = State { ms: 100 * DAY_MS, document, tablets: shards.map(|shard| (shard, Tablet::default())).into() };
-        let (days, backups, orders, obstacles, detached) = Default::default();
-        Model { world, now, days, backups, orders, obstacles, detached, seq: 0, objects: 0 }
+        let (days, backups, orders, swept, requests, obstacles, detached) = Default::default();
+        Model { world, now, days, backups, orders, swept, requests, obstacles, detached, seq: 0, objects: 0 }
     }
 
     pub(super) fn id(&self) -> IncarnationId {
@@ -214,9 +217,26 @@ impl Model {
     pub(super) fn restore(&mut self, from: &State) {
         let id = IncarnationId(self.id().0 + 1);
         (self.now, self.seq, self.detached) = (self.child_of(from, id), 0, Vec::new());
+        self.swept = EarlierSwept::default();
         let listed = |one| OwnedIncarnation { id: IncarnationId(one), parent: None, retired: one < id.0 };
         self.world.put_owner(&Owner { incarnations: (1..=id.0).map(listed).collect(), ..owner(id) });
         self.world.put(Name::Cluster(id, 0), self.now.document.encode());
+    }
+
+    /// Begins a new archive at a path that has only the segments of the old one.
+    pub(super) fn abandon(&mut self) {
+        let others = self.world.bucket.keys().into_iter().filter(|key| !matches!(layout().parse(key), Ok(Name::Segment(..))));
+        others.for_each(|key| self.world.bucket.tamper(&key, |_| None));
+        (self.days, self.backups, self.swept, self.seq) = Default::default();
+        let State { ms, document, tablets } = &mut self.now;
+        (document.number, document.parent, document.retention) = (0, None, None);
+        document.set_archive_epoch(ArchiveEpoch(1));
+        let start = Cut { hlc: Hlc::from_millis(*ms), ..Cut::default() };
+        document.shards.iter_mut().for_each(|shard| (shard.origin, shard.start) = (None, start));
+        tablets.values_mut().for_each(|tablet| (tablet.checkpoints, tablet.files) = (0, Vec::new()));
+        let listed = OwnedIncarnation { id: self.id(), parent: None, retired: false };
+        self.world.put_owner(&Owner { incarnations: vec![listed], ..owner(self.id()) });
+        self.world.put(Name::Cluster(self.id(), 0), self.now.document.encode());
     }
 
     pub(super) fn back_up(&mut self, name: &str) {
@@ -260,10 +280,16 @@ impl Model {
     /// Returns the obstacles.
     pub(super) fn trim_earlier(&mut self) -> Vec<String> {
         for _ in 0..4 {
-            let mut trim = EarlierTrim::new(at(self.id().0), self.now.document.clone(), self.orders.clone(), self.now.ms, DECODER);
+            let (swept, mut requests) = (self.swept.clone(), Vec::new());
+            let mut trim = EarlierTrim::new(at(self.id().0), self.now.document.clone(), self.orders.clone(), swept, self.now.ms, DECODER);
             let before = self.world.bucket.keys().len();
-            self.serve(|event| trim.step(0, event));
+            self.serve(|event| {
+                let calls = trim.step(0, event);
+                requests.extend(calls.iter().map(|call| call.request.clone()));
+                calls
+            });
             let outcome = trim.finished().expect("all is answered");
+            (self.swept, self.requests) = (outcome.swept, requests);
             let Some(proposal) = outcome.proposal else { return outcome.obstacles };
             assert_eq!(self.world.bucket.keys().len(), before, "nothing is deleted before it is agreed");
             self.now.document.retention.get_or_insert_default().earlier = proposal;
