@@ -52,6 +52,7 @@ mod work;
 
 pub(crate) use archive::abandon::is_backup_abandoned;
 pub(crate) use retention::{needs_its_source, record_backup};
+pub(crate) use source::unfinished_copy;
 
 pub use conflicts::unclaimed;
 pub use mirror::{MIRRORING, forced_promotions};

@@ -476,14 +476,8 @@ pub const FREEZE_FIRST_WALK_MILLIS_MAX: u64 = 3_600_000;
 /// Pause of a walk that has dropped its batch, in milliseconds.
 pub const FREEZE_RESUME_MILLIS: u64 = 5_000;
 
-/// How long a split waits for cold values that cannot be read, in milliseconds. Pins keep their segments afterwards.
+/// How long a split, or a clone's backup, waits for cold values that cannot be read, in milliseconds. Their segments are kept afterwards.
 pub const SPLIT_PATIENCE_MILLIS: u64 = 600_000;
-
-/// How long a clone waits for cold values that are damaged or missing, in milliseconds. It cannot pin in its source's path.
-pub const CLONE_PATIENCE_MILLIS: u64 = 24 * 3_600_000;
-
-/// From this age on, a clone waits only as long as a split, in milliseconds. Its leaders may never last a day.
-pub const OLD_CLONE_MILLIS: u64 = 7 * CLONE_PATIENCE_MILLIS;
 
 /// Maximum number of unreadable cold values that a problem names.
 pub const UNREADABLE_NAMED_MAX: usize = 5;

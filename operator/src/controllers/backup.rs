@@ -169,7 +169,7 @@ fn go_on(
         return Err(Held::Works("the cluster has not started".to_owned()));
     };
     let life = Life { cluster: document.cluster.clone(), incarnation: document.incarnation };
-    if let Some(dependency) = of_cluster.depends_on_source.as_ref().filter(|_| may_need_another_path(seen, &life, &document)) {
+    if let Some(dependency) = crate::decide::unfinished_copy(&of_cluster).filter(|_| may_need_another_path(seen, &life, &document)) {
         // The source would not keep what this backup needs of it.
         return Err(Held::Works(format!("waiting until the cluster is independent of its source: {}", dependency.reason)));
     }

@@ -11,6 +11,18 @@ use std::collections::BTreeSet;
 use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus, SourceDependency};
 use strata_node_api::{ObjectProblem, ShardReport, ShardRole, SourceNeed};
 
+const UNREADABLE: &str = "some cold values could not be read: repair their objects, or delete the keys that status.problems names";
+
+/// The dependency while there is something to wait for. Unreadable cold values may never arrive, so they hold the source and nothing else.
+pub(crate) fn unfinished_copy(status: &KVClusterStatus) -> Option<&SourceDependency> {
+    status.depends_on_source.as_ref().filter(|dependency| dependency.reason != UNREADABLE)
+}
+
+/// Whether the last walk of a leader has left cold values in the source.
+fn has_values_elsewhere(replica: &ShardReport) -> bool {
+    replica.frozen.is_some_and(|frozen| frozen.elsewhere_bytes > 0)
+}
+
 /// Sets `status.dependsOnSource`, and names files that cannot be fetched.
 pub(super) fn tell(seen: &Observation, state: &OperatorState, status: &mut KVClusterStatus) {
     let life = Life::of(state);
@@ -24,7 +36,9 @@ pub(super) fn tell(seen: &Observation, state: &OperatorState, status: &mut KVClu
     let old = status.depends_on_source.take();
     // Independence is final: every new leader reports a need for a moment, until it has checked.
     let was_independent = old.is_none() && seen.cluster.status.as_ref().is_some_and(|old| old.phase == ClusterPhase::Running);
-    let is_restored = old.is_some() || state.plan.parent.is_some() || replicas().any(|(_, replica)| replica.needs_source.is_some());
+    let is_restored = old.is_some()
+        || state.plan.parent.is_some()
+        || replicas().any(|(_, replica)| replica.needs_source.is_some() || has_values_elsewhere(replica));
     if absent == 0 && (was_independent || !is_restored) {
         return;
     }
@@ -44,6 +58,7 @@ pub(super) fn tell(seen: &Observation, state: &OperatorState, status: &mut KVClu
         () if !is_known => "not every replica has reported",
         () if needs(SourceNeed::Checkpoint) => "the first checkpoints are being uploaded",
         () if needs(SourceNeed::ColdValues) => "cold values are being copied",
+        () if leaders().any(has_values_elsewhere) => UNREADABLE,
         () => return,
     };
     let number = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);

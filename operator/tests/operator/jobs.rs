@@ -198,6 +198,15 @@ fn a_backup_of_a_clone_waits_for_its_independence() {
         seen.cluster.status.get_or_insert_default().depends_on_source = depends.then(|| yaml("{absentBytes: 0, deferredBytes: 4}"));
         assert_eq!(backup::decide(at(5_000), &backup_of(None), Some(&seen)).status.started_at.is_none(), depends);
     }
+    // Values that cannot be read may never arrive.
+    let mut stalled = serving();
+    stalled.cluster.status.get_or_insert_default().depends_on_source = Some(yaml("{}"));
+    for held in stalled.reports.values_mut().flat_map(|report| &mut report.shards) {
+        held.frozen = Some(yaml("{keys: 1, bytes: 9, elsewhereBytes: 9}"));
+    }
+    let dependency = decide(&stalled).status.depends_on_source.expect("the source stays held");
+    seen.cluster.status.get_or_insert_default().depends_on_source = Some(dependency);
+    assert!(backup::decide(at(5_000), &backup_of(None), Some(&seen)).status.started_at.is_some());
 }
 
 #[test]

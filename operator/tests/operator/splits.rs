@@ -5,6 +5,7 @@ use crate::{
     tables::pass,
 };
 use strata_crds::{ClusterPhase, ErrorClass};
+use strata_node_api::{Frozen, SourceNeed};
 use strata_operator::{observation::Observation, tables::catalog};
 
 /// A cluster of two shards, each with these halves in GiB, some passes after its spec was changed.
@@ -62,5 +63,22 @@ fn the_default_size_grows_with_the_shards_and_only_min_shards_uses_the_reserve()
     ] {
         let seen = after([half_gib; 2], |seen| seen.cluster.spec.tables = vec![yaml(&format!("{{name: jobs, {table}}}"))]);
         assert_eq!(catalog(&seen).splits.len(), splits, "{table}, halves of {half_gib} GiB");
+    }
+}
+
+#[test]
+fn unreadable_cold_values_keep_a_clone_dependent_and_let_it_split() {
+    for (need, elsewhere_bytes, level, expected) in
+        [(Some(SourceNeed::ColdValues), 9, 8, (true, 0)), (None, 9, 7, (true, 0)), (None, 9, 8, (true, 1)), (None, 0, 8, (false, 1))]
+    {
+        let seen = after([16, 17], |seen| {
+            seen.cluster.spec.feature_level = Some(level);
+            seen.cluster.status.get_or_insert_default().depends_on_source = Some(yaml("{}"));
+            for held in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
+                (held.needs_source, held.frozen) = (need.clone(), Some(Frozen { elsewhere_bytes, ..Frozen::default() }));
+            }
+        });
+        let status = seen.cluster.status.clone().unwrap_or_default();
+        assert_eq!((status.depends_on_source.is_some(), catalog(&seen).splits.len()), expected, "{status:?}");
     }
 }

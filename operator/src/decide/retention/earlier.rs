@@ -11,7 +11,7 @@ use strata_node_api::ArchiveReport;
 pub(super) fn spared(seen: &Observation, archive: &ArchiveReport) -> Option<BTreeSet<IncarnationId>> {
     let (spec, status) = (seen.cluster.spec.archive.as_ref()?, seen.cluster.status.as_ref()?);
     // Until then a replica may fetch files of an earlier incarnation.
-    let is_independent = status.phase == ClusterPhase::Running && status.depends_on_source.is_none();
+    let is_independent = status.phase == ClusterPhase::Running && crate::decide::unfinished_copy(status).is_none();
     if !spec.trim_earlier_incarnations || !is_independent || tables::catalog(seen).feature_level < FeatureLevel::EARLIER_INCARNATIONS {
         return None;
     }

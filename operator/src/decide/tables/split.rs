@@ -10,7 +10,7 @@ use crate::{
     tables, view,
 };
 use std::cmp::Reverse;
-use strata_base::{ShardId, SlotRange, TableId};
+use strata_base::{FeatureLevel, ShardId, SlotRange, TableId};
 use strata_crds::{AddingArchive, ErrorClass, SplitPolicy, SplitStatus};
 use strata_node_api::{Catalog, ShardReport, Split, SplitWork, TableShard, TableState};
 use strata_planner::MemberView;
@@ -150,9 +150,11 @@ impl Pass<'_> {
             self.view.nodes.get(&member.store).is_some_and(|node| node.disk_used_bytes + shard.file_bytes <= node.disk_bytes / 10 * 9)
         };
         let mut archives = life::ours(self.seen, self.life).filter_map(|(_, report)| report.archive.as_ref());
+        // In older builds, the halves of a split do not report that they need the source.
+        let may_inherit = crate::decide::unfinished_copy(status).is_none() && self.catalog.feature_level >= FeatureLevel::SEGMENT_PINS;
         Some(match () {
             () if self.catalog.splits.iter().any(|other| other.involves(split.parent)) => "its last split has finished",
-            () if status.depends_on_source.is_some() => "the cluster is independent of the source of its restore",
+            () if status.depends_on_source.is_some() && !may_inherit => "the cluster is independent of the source of its restore",
             () if self.seen.pods.values().any(|pod| pod.is_outdated) => "the rolling restart has ended",
             () if crate::decide::routine::awaits_backup(self.seen) => "the running backup is complete",
             () if archives.any(|archive| archive.problem.is_some()) => "the archive works again",

@@ -199,8 +199,9 @@ impl Archiver {
             let problem = self.backfill.problem(shard).map(problem_of);
             return Some(SourceNeed::Files { absent_bytes: attachment.absent_bytes(), total_bytes: attachment.total_bytes(), problem });
         }
-        self.open.as_ref().filter(|open| open.may_have_source() && replica.is_serving() && replica.last_split().is_none())?;
-        if !self.has_checkpoint(cx, shard) {
+        self.open.as_ref().filter(|open| open.may_have_source() && replica.is_serving())?;
+        // A shard splits only after its first checkpoint, but either half may inherit cold values that could not be copied.
+        if replica.last_split().is_none() && !self.has_checkpoint(cx, shard) {
             return Some(SourceNeed::Checkpoint);
         }
         (!self.freezing.has_adopted(shard)).then_some(SourceNeed::ColdValues)

@@ -50,7 +50,7 @@ use packed::Sizes;
 use schedule::{Policy, Timetable, longest_overdue};
 use std::collections::{BTreeMap, BTreeSet};
 use strata_archive::{Answered, CallId};
-use strata_base::{FeatureLevel, IncarnationId, ShardId};
+use strata_base::{FeatureLevel, ShardId};
 use strata_engine::tablet::Access;
 use strata_node_api::{Frozen, SplitWork};
 use unreadable::Unreadable;
@@ -91,8 +91,8 @@ struct LedShard {
     last: Outcome,
     /// The applied index and the monotonic time at which the shard was first seen to borrow no segment.
     adopted: Option<(u64, u64)>,
-    /// Whether the end of its adoption releases the source of a restore. Otherwise it ends a split.
-    holds_source: bool,
+    /// Whether it is a half of a split, which does not wait for the store of a source.
+    was_split: bool,
     /// How long its adoption waits for unreadable values, in milliseconds.
     patience_ms: u64,
 }
@@ -109,7 +109,8 @@ struct Outcome {
 }
 
 impl Freezing {
-    /// Whether a walk has found that no readable cold value of a led shard lies under another path.
+    /// Whether a walk has found that no readable cold value of a led shard lies under another path. The same walk has counted the unreadable
+    /// ones in [`Frozen::elsewhere_bytes`], by which the operator goes on holding the source.
     pub(super) fn has_adopted(&self, shard: ShardId) -> bool {
         self.shards.get(&shard).is_some_and(|led| led.timetable.has_adopted())
     }
@@ -146,7 +147,7 @@ impl Freezing {
         }
     }
 
-    fn finish(&mut self, shard: ShardId, incarnation: Option<IncarnationId>, now_ms: u64, unix_ms: u64) {
+    fn finish(&mut self, shard: ShardId, now_ms: u64) {
         self.turns.retain(|turn| turn.shard != shard);
         let Some(led) = self.shards.get_mut(&shard) else {
             return;
@@ -159,11 +160,8 @@ impl Freezing {
             (led.last.problem, led.last.unreadable) = (None, Unreadable::default());
             return;
         }
-        if incarnation.is_some_and(|own| unreadable::is_old_clone(&walk.census.segments, own, unix_ms)) {
-            led.patience_ms = limits::SPLIT_PATIENCE_MILLIS;
-        }
-        // A source that does not answer may well have the values.
-        let has_failed = led.holds_source && walk.census.unreadable.has_failed;
+        // A source that does not answer may well have the values, and a backup should not be made without them.
+        let has_failed = !led.was_split && walk.census.unreadable.has_failed;
         led.timetable.note_stall(walk.is_stalled, has_failed, now_ms);
         if walk.has_pinned && !has_failed && led.timetable.has_waited(led.patience_ms, now_ms) {
             led.timetable.set_adopted();
@@ -191,7 +189,6 @@ impl Archiver {
         let archived = cx.shards.statuses().filter(|replica| !is_added || replica.is_archived_at_all());
         for (replica, term) in archived.filter_map(|replica| Some((replica, serving_term(replica, &self.compared)?))) {
             let timetable = Timetable::new(now_ms, policy, is_restored || replica.unfinished_birth(cx.node.routes.catalog()).is_some());
-            let holds_source = replica.last_split().is_none();
             let new = || LedShard {
                 term,
                 timetable,
@@ -201,8 +198,8 @@ impl Archiver {
                 workload_bytes: 0,
                 last: Outcome::default(),
                 adopted: None,
-                holds_source,
-                patience_ms: if holds_source { limits::CLONE_PATIENCE_MILLIS } else { limits::SPLIT_PATIENCE_MILLIS },
+                was_split: replica.last_split().is_some(),
+                patience_ms: limits::SPLIT_PATIENCE_MILLIS,
             };
             let led = freezing.shards.entry(replica.shard).or_insert_with(new);
             if led.timetable.has_adopted() {
@@ -285,7 +282,7 @@ impl Archiver {
                 Action::GiveUp => {
                     return freezing.suspend(shard, now_ms + limits::FREEZE_RESUME_MILLIS);
                 }
-                Action::Finish => return freezing.finish(shard, cx.node.incarnation(), now_ms, cx.env.now_ms),
+                Action::Finish => return freezing.finish(shard, now_ms),
             }
         }
     }

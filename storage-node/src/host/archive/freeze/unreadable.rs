@@ -2,7 +2,8 @@
 //!
 //! Nobody can tell whether an object will come back, so such a value keeps its stub, and every walk tries it again. A shard that has nothing else
 //! left to adopt is *stalled*, and after a while goes on without these values. The child of a split first *pins* their segments: it stores an
-//! empty segment of the same number beside each, and the parent deletes none that has a pin.
+//! empty segment of the same number beside each, and the parent deletes none that has a pin. A clone cannot pin in the path of
+//! its source, and so stays dependent on it.
 
 use crate::limits;
 use std::collections::BTreeMap;
@@ -53,10 +54,4 @@ pub(super) fn pin_of(number: u32, segment: &Segment, borrower: ShardId) -> Name 
 pub(super) fn pinned_by(name: Name, rows: &BTreeMap<u32, Segment>) -> Option<u32> {
     let Name::Segment(_, _, number, ObjectId(id)) = name else { return None };
     u32::try_from(number).ok().filter(|number| rows.get(number).is_some_and(|row| (!row.object >> 64) == (id >> 64)))
-}
-
-/// Whether a shard stored a segment of its own long ago. Each new leader begins its wait anew, so only the rows can tell how long that has gone on.
-pub(super) fn is_old_clone(rows: &BTreeMap<u32, Segment>, own: IncarnationId, unix_ms: u64) -> bool {
-    rows.values()
-        .any(|row| row.incarnation == own.0 && row.origin.is_empty() && row.attached.millis() + limits::OLD_CLONE_MILLIS <= unix_ms)
 }

@@ -6,15 +6,15 @@ use super::{
         pacer::Pacer,
         packed::{Looked, Packed, Sizes},
         schedule::NEVER_OLD,
-        unreadable::{is_old_clone, pin_of},
+        unreadable::pin_of,
         walk::{Action, Context, Walk},
     },
     KIB,
     node::{Node, TICK_MILLIS, layout, place, ranged_bytes},
 };
-use crate::{host::shard::Kept, limits::OLD_CLONE_MILLIS};
+use crate::host::shard::Kept;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use strata_archive::{
     format::layout::{Layout, Name, ObjectId},
     limits::PART_BYTES,
@@ -60,7 +60,8 @@ fn a_clone_goes_on_without_an_unreadable_value_and_copies_it_when_it_returns() {
             sound = node.bucket.peek(&key);
             node.bucket.tamper(&key, |_| spoiled);
         });
-        node.run_until("it is independent", has_adopted);
+        node.run_until("it goes on", has_adopted);
+        assert!(node.frozen(1).is_some_and(|frozen| frozen.elsewhere_bytes > 0), "the source must stay held");
         assert!(node.ticks * TICK_MILLIS >= PATIENCE_MILLIS);
         let problem = named(&node).unwrap_or_default();
         assert!(["read 1 of", "table default", "key \"key:", key.as_str(), reason].iter().all(|part| problem.contains(*part)), "{problem}");
@@ -68,6 +69,7 @@ fn a_clone_goes_on_without_an_unreadable_value_and_copies_it_when_it_returns() {
         node.bucket.tamper(&key, |_| sound);
         node.run_until("the problem ends", |node| named(node).is_none());
         assert_eq!(node.values_in_own_segments(1), 3);
+        node.run_until("the source is released", |node| node.frozen(1).is_some_and(|frozen| frozen.elsewhere_bytes == 0));
     }
 }
 
@@ -159,13 +161,4 @@ fn a_parent_frees_all_segments_but_the_one_that_its_child_has_pinned() {
 fn the_name_of_a_pin_never_changes() {
     let id = ObjectId(0xffff_ffff_ffff_ffff_ffff_ffff_ffff_fffa);
     assert_eq!(pin_of(5, &row(Hlc::ZERO), CHILD), Name::Segment(IncarnationId(1), PARENT, 5, id));
-}
-
-#[test]
-fn only_its_own_segments_tell_a_new_leader_that_a_clone_is_old() {
-    let is_old = |segment: Segment, age_ms: u64| is_old_clone(&BTreeMap::from([(0, segment)]), IncarnationId(1), 1 + age_ms);
-    assert!(is_old(row(Hlc::ZERO), OLD_CLONE_MILLIS));
-    assert!(!is_old(row(Hlc::ZERO), OLD_CLONE_MILLIS - 1));
-    assert!(!is_old(Segment { incarnation: 2, ..row(Hlc::ZERO) }, OLD_CLONE_MILLIS));
-    assert!(!is_old(Segment { origin: "bucket/parent".to_owned(), ..row(Hlc::ZERO) }, OLD_CLONE_MILLIS));
 }
