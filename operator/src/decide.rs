@@ -316,7 +316,8 @@ pub fn question(seen: &Observation) -> Option<crate::bucket::Question> {
         Err(_) => None,
         Ok(Some(state)) if !begin::is_over(seen, state) => {
             let repair = unfinished::question(seen).or_else(|| total_loss::question(seen, &Life::of(state)));
-            repair.or_else(|| archive::question(seen, state)).or_else(|| tables::question(seen))
+            let urgent = repair.or_else(|| archive::question(seen, state)).or_else(|| tables::question(seen));
+            urgent.or_else(|| retention::question(seen, &Life::of(state)))
         }
         Ok(Some(_)) => begin::question(seen),
         Ok(None) => restore_plan::question(seen).or_else(|| unfinished::question(seen)).or_else(|| begin::question(seen)),

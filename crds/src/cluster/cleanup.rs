@@ -54,15 +54,15 @@ pub struct CleanupStatus {
 pub struct HoldStatus {
     /// Name of the hold.
     pub name: String,
-    /// `Pending` while the node that cleans up does not report. `TooLate` if the archive no longer keeps the hold's time or backup; such a
-    /// hold still pauses the cleanup.
+    /// `Pending` while the node that cleans up does not report, or the bucket is read. `TooLate` if the archive no longer keeps the hold's
+    /// time or backup; such a hold still pauses the cleanup.
     pub state: HoldState,
 }
 
 /// Whether a hold protects its reader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum HoldState {
-    /// The node that cleans up does not report.
+    /// The node that cleans up does not report, or the bucket is read.
     Pending,
     /// The cleanup is paused.
     Active,

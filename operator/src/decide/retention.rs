@@ -5,6 +5,7 @@
 mod holds;
 mod report;
 
+pub(super) use holds::{last_cleanup, question};
 pub(super) use report::cleanup_status;
 
 mod earlier;

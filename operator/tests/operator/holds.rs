@@ -19,7 +19,7 @@ use strata_node_api::{ArchiveReport, ClaimState, OrderKind, RecordedBackup};
 use strata_operator::{
     bucket::{Ask, Inquiry, Question},
     controllers::restore,
-    decide::decide,
+    decide::{decide, question},
     decision::Act,
     observation::{Observation, RestoreFact, StoreFact},
     origin,
@@ -242,5 +242,34 @@ fn a_restore_that_misses_objects_says_whether_its_source_was_trimmed_past_it() {
         assert_eq!(restore::trim_question(&remote.fact, &told, Some(&failing)), None);
         assert_eq!(remote.pass(91, Some(&failing)), told);
         assert!(!is_trimmed(&remote.pass(92, Some(&well))), "the object was put back");
+    }
+}
+
+#[test]
+fn a_hold_on_an_earlier_incarnation_is_checked_in_the_bucket_once_for_each_edit() {
+    let earlier = Restoring::to("{kind: Latest}");
+    earlier.trim(1, 50);
+    let mut seen = source(Vec::new());
+    for (incarnation, target, expected) in [
+        (7, format!("time: '{}'", day(60)), HoldState::Active),
+        (7, format!("time: '{}'", day(40)), HoldState::TooLate),
+        (7, String::new(), HoldState::Active),
+        (7, "backup: released".to_owned(), HoldState::TooLate),
+        (6, String::new(), HoldState::TooLate),
+    ] {
+        let declared = Hold { incarnation: Some(IncarnationId(incarnation).to_string()), ..hold(101, &target) };
+        seen.cluster.spec.archive.as_mut().expect("it archives").holds = vec![declared];
+        *seen.cluster.metadata.generation.get_or_insert(0) += 1;
+        for wanted in [(0, HoldState::Pending), (1, expected), (0, expected)] {
+            seen.answers.clear();
+            while let Some(asked) = question(&seen) {
+                let found = Inquiry::Found(Arc::new(answer(&earlier.bucket, &asked)));
+                seen.answers.insert(asked, found);
+            }
+            let status = decide(&seen).status;
+            let state = status.cleanup.as_ref().expect("a hold is declared").holds[0].state;
+            assert_eq!((seen.answers.len(), state), wanted, "{incarnation} {target}: {:?}", seen.answers);
+            seen.cluster.status = Some(status);
+        }
     }
 }
