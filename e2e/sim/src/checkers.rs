@@ -4,7 +4,7 @@
 //! other checks are functions of the present state.
 
 pub(crate) mod account;
-mod archive;
+pub(crate) mod archive;
 pub(crate) mod committed;
 pub(crate) mod contents;
 pub(crate) mod convergence;

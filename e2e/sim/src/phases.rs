@@ -4,6 +4,7 @@ mod disasters;
 mod holes;
 mod lost_quorum;
 mod new_archive;
+mod pins;
 mod rollbacks;
 mod scaling;
 mod setbacks;

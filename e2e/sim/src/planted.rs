@@ -200,6 +200,7 @@ impl Planted {
             AbsentRead,
             BackupLogRemoved,
             Mistake::BackupRecordStale,
+            Mistake::PinIgnored,
             BackupSegmentsRemoved,
             ArchivedAssumed,
             CheckpointIndexLate,

@@ -219,6 +219,8 @@ mistakes! {
     SharedSegmentDeleted = "shared-segment-deleted",
     /// The parent of a split gives up segments that the child still reads.
     LentSegmentDetached = "lent-segment-detached",
+    /// The parent of a split deletes segments that the child has pinned.
+    PinIgnored = "pin-ignored",
     /// A survivor goes on without the entries that only the bucket has.
     RecoveryWithoutTail = "recovery-without-tail",
     /// A survivor reports writes as archived before a cluster document records its fork.

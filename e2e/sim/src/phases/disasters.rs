@@ -1,6 +1,6 @@
 //! Faults that meet several members of a shard at once. No acknowledged write may be lost, and all replicas must be sound in the end.
 
-use super::{holes, settle};
+use super::{holes, pins, settle};
 use crate::{
     checkers::convergence,
     limits::{READY_BOUND, REPAIRED_BOUND, REPLACED_BOUND, SERVING_BOUND},
@@ -26,6 +26,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
         Some(Disaster::MachinesDeleted) if has_operators => delete_machines(sim)?,
         Some(Disaster::Ages) => holes::age(sim)?,
         Some(Disaster::ObjectsLost) if sim.cluster.bucket.is_some() => holes::lose_objects(sim)?,
+        Some(Disaster::SegmentsDamaged) if sim.cluster.bucket.is_some() => pins::play(sim)?,
         _ => return Ok(()),
     }
     await_repair(sim)?;

@@ -42,7 +42,7 @@ pub(super) fn read_back(sim: &mut Simulation, since: u64) -> Result<(), Violatio
     sim.workloads.clients.ledger.check_final_reads().map_err(|sentence| Check::Account.says(sentence))
 }
 
-fn serve(sim: &mut Simulation, calls: Vec<(String, Call)>, since: u64) -> Result<(), Violation> {
+pub(super) fn serve(sim: &mut Simulation, calls: Vec<(String, Call)>, since: u64) -> Result<(), Violation> {
     sim.workloads.clients.close_with(calls);
     let served = sim.run_until(since + SERVING_BOUND, |sim| sim.workloads.clients.is_idle())?;
     must_live(served, || {

@@ -230,6 +230,8 @@ pub enum Disaster {
     Ages,
     /// The bucket loses a file of a checkpoint and a log object. No seed draws it, since the repair takes twenty minutes.
     ObjectsLost,
+    /// The only shard splits while its cold values are damaged. No seed draws it, since the split takes ten minutes.
+    SegmentsDamaged,
 }
 
 impl Loss {

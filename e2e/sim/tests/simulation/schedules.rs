@@ -52,6 +52,13 @@ fn the_log_may_be_cut_behind_the_copy_for_a_removed_learner() -> Result<(), Fail
     Err(Failure::broken("in no seed did a copy arrive for a removed learner after the log was cut"))
 }
 
+#[test]
+fn pins_keep_the_damaged_segments_of_a_split_until_they_are_repaired() -> Result<(), Failure> {
+    let run = Run::read(&home().join("sim/tests/simulation/schedules/rules/pin-ignored.json"))?;
+    let counts = super::played(&Run { planted: None, expects: None, ..run }, "again: the same test")?.counts;
+    Failure::unless(counts.disasters == 1 && counts.splits == 1, || format!("the run has skipped a phase: {counts:?}"))
+}
+
 /// The first seed that notices a mistake is made smaller: far fewer faults, the same check, and nothing where the mistake is not made.
 fn must_shrink(planted: Planted, most: usize) -> Result<(), Failure> {
     let story = if planted.needs_bucket() { Story::Loss } else { Story::Trouble };

@@ -5,6 +5,7 @@ use crate::{
     runtime::Context,
     time::{EPOCH_MILLIS, MILLI, SECOND},
 };
+use std::collections::BTreeMap;
 use strata_base::Epoch;
 use strata_node::host::Event;
 use strata_node_api::{Catalog, Order, OrderKind};
@@ -40,6 +41,15 @@ impl Orders {
         let not_before_millis = EPOCH_MILLIS + cx.now() / MILLI;
         self.give(cx, cluster, leader, OrderKind::Checkpoint { shard, not_before_millis });
         true
+    }
+
+    /// No earlier moment need stay restorable.
+    pub(crate) fn trim_to_now(&mut self, cx: &mut Context, cluster: &mut Cluster) {
+        let Some((_, leader, _)) = cluster.nth_leader(0) else { return };
+        let before_millis = EPOCH_MILLIS + cx.now() / MILLI;
+        cluster.archive.floor_ms = before_millis;
+        let order = OrderKind::TrimArchive { before_millis, keep: BTreeMap::new(), retention_millis: 0, earlier_except: None };
+        self.give(cx, cluster, leader, order);
     }
 
     /// A node shall give its leaders away for a while.

@@ -87,7 +87,7 @@ impl Removal {
                 let names = objects.iter().filter_map(|object| layout.parse(&object.key).ok());
                 self.pinned.extend(names.clone().filter_map(|name| pinned_by(name, rows)));
                 self.left.extend(names.filter_map(|name| abandoned(name, rows, self.settled, self.spent_last)));
-                self.left.retain(|(number, _)| !self.pinned.contains(number));
+                self.left.retain(|(number, _)| !self.pinned.contains(number) || planted(Mistake::PinIgnored));
                 self.after = objects.last().filter(|_| more).map(|last| last.key.clone());
                 self.is_listing = self.after.is_some();
             }
