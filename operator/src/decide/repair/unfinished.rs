@@ -22,6 +22,7 @@ use crate::{
     tables, view,
 };
 use std::collections::BTreeSet;
+use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::{
     Epoch, Hlc, IncarnationId, StoreId,
     planted::{Mistake, planted},
@@ -119,7 +120,18 @@ impl<'a> Stuck<'a> {
         if archives.any(|archive| archive.is_published || !archive.epoch.is_first()) {
             return Some(true);
         }
+        if is_path_empty(self.seen) && !may_publish(self.seen) && self.has_later_write() {
+            return Some(true);
+        }
         Some(self.answer()?.document.is_some())
+    }
+
+    /// Whether a replica has applied a write beyond the cut that it was restored to. Without a known cut, every write counts.
+    fn has_later_write(&self) -> bool {
+        let text = self.seen.state().and_then(|state| state.plan.document.as_ref());
+        let document = text.and_then(|text| ClusterDocument::decode(text.as_bytes()).ok());
+        let cut = |replica: &ShardReport| Some(document.as_ref()?.shard(replica.shard)?.origin?.cut.hlc);
+        replicas(self.seen).any(|replica| replica.hlc > cut(replica).unwrap_or(Hlc::ZERO))
     }
 
     /// Whether `cluster/0` was last seen absent before the loss was confirmed. Answers are cached for longer than that takes.
@@ -147,8 +159,7 @@ impl<'a> Stuck<'a> {
             return is_sound
                 && replicas(seen).all(|held| held.hlc == Hlc::ZERO && held.last_index <= held.applied && !may_commit(seen, held));
         }
-        let may_publish = replicas(seen).any(|replica| tables::is_first(replica) && may_commit(seen, replica));
-        !may_publish && (self.is_published() != Some(true) || planted(Mistake::PublishedRestoreAbandoned))
+        !may_publish(seen) && (self.is_published() != Some(true) || planted(Mistake::PublishedRestoreAbandoned))
     }
 
     /// State and status may be old ones that were brought back. Then unseen volumes belong to a later incarnation.
@@ -156,7 +167,7 @@ impl<'a> Stuck<'a> {
         let seen = self.seen;
         let parent = seen.state().and_then(|state| state.plan.parent.as_ref()?.parse::<IncarnationId>().ok());
         let has_moved_on = parent.is_some_and(|parent| leaves.iter().any(|leaf| *leaf != parent));
-        has_moved_on && places(seen).iter().any(|place| !seen.reports.contains_key(&place.pod))
+        has_moved_on && !silent_pods(seen).is_empty()
     }
 
     /// Fetched files may be the last copy of a source that was deleted since.
@@ -166,6 +177,10 @@ impl<'a> Stuck<'a> {
             (BucketFact::Lineage { leaves, .. }, _) if self.may_be_superseded(&leaves) => {
                 Err("the bucket has another incarnation, whose writes the silent pods may hold".to_owned())
             }
+            _ if is_path_empty(self.seen) && !silent_pods(self.seen).is_empty() => Err(format!(
+                "nothing shows that the volumes of {} are unused: bring their machines back, or delete those pods and their claims",
+                silent_pods(self.seen).join(", ")
+            )),
             (BucketFact::Lineage { .. }, _) if self.is_published().is_some() => Ok(()),
             (BucketFact::Unusable { message, .. }, _) | (_, Some((_, message))) => Err(message),
             (BucketFact::Nothing, _) => Err("its source is gone".to_owned()),
@@ -182,6 +197,19 @@ fn orphaned_fetch(seen: &Observation) -> Option<Life> {
     let NodeState::Member { cluster, incarnation } = fetching.state.clone() else { return None };
     let are_all_bare = places(seen).iter().all(|place| seen.reports.get(&place.pod).is_some_and(is_bare));
     (are_all_bare && seen.cluster.spec.archive.is_some()).then_some(Life { cluster, incarnation })
+}
+
+/// Whether the source is another path, and the cluster's own holds nothing. It may have been emptied, so it says nothing about the volumes.
+fn is_path_empty(seen: &Observation) -> bool {
+    origin::chosen(seen, &BTreeSet::new()).is_some_and(|chosen| !chosen.source.is_own)
+}
+
+fn may_publish(seen: &Observation) -> bool {
+    replicas(seen).any(|replica| tables::is_first(replica) && may_commit(seen, replica))
+}
+
+fn silent_pods(seen: &Observation) -> Vec<String> {
+    places(seen).into_iter().map(|place| place.pod).filter(|pod| !seen.reports.contains_key(pod)).collect()
 }
 
 fn replicas(seen: &Observation) -> impl Iterator<Item = &ShardReport> {

@@ -222,3 +222,21 @@ fn a_later_shard_without_a_majority_is_recovered_only_before_publication() {
     change_findings(&mut seen, |found| found.document = Some(String::new()));
     assert_eq!((irreversible(&seen), decide(&seen).status.phase), (String::new(), ClusterPhase::Running));
 }
+
+#[test]
+fn the_empty_path_of_a_clone_does_not_show_that_volumes_are_unused() {
+    let source = "archive\nbucket holds 7 of other-uid until 9000 at shop/production\nrestoreRef Latest from shop/production\n";
+    let [.., cloned] = phases().map(|script| script.replace(ARCHIVE, source));
+    let mut written = seen_after(&format!("{cloned}{TWO_LOST}{CONFIRMED}"));
+    node(&mut written, A).shards[0].hlc = Hlc::from_millis(1);
+    assert_eq!(irreversible(&written), "delete data-orders-a-0", "the source has that write");
+    node(&mut written, A).shards[0].hlc = Hlc::from_millis(60_000);
+    assert_eq!((irreversible(&written), decide(&written).status.phase), (String::new(), ClusterPhase::Running));
+
+    let mut unseen = seen_after(&cloned);
+    unseen.answers = written.answers;
+    [A, B, C].into_iter().for_each(|pod| strand(&mut unseen, pod, deleted()));
+    (0..3).for_each(|_| drop(ready_after(&mut unseen, 10)));
+    assert_eq!(irreversible(&unseen), "");
+    assert!(decide(&unseen).status.waiting.iter().any(|why| why.contains("nothing shows")));
+}
