@@ -15,7 +15,7 @@ use crate::{
     decide::recovery,
     decision::Decision,
     life::{self, Life},
-    limits::LOSS_CONFIRMED_MILLIS,
+    limits::{LOSS_CONFIRMED_MILLIS, LOST_SILENCE_MILLIS},
     observation::Observation,
     origin,
     places::places,
@@ -44,13 +44,24 @@ struct Stuck<'a> {
 
 /// What to ask the bucket: whether a restore was published, and whether it can be repeated.
 pub(in crate::decide) fn question(seen: &Observation) -> Option<Question> {
-    let stuck = Stuck::find(seen).filter(|stuck| stuck.is_restore)?;
-    let first = origin::document_question(seen, stuck.life.incarnation).filter(|question| !seen.answers.contains_key(question));
+    let life = match Stuck::find(seen) {
+        Some(stuck) if stuck.is_restore => stuck.life,
+        // A pass that asks nothing drops the reads that are under way.
+        None if is_report_missed(seen) && seen.starting_phase() != Some(ClusterPhase::Creating) => {
+            Life::last_known(seen).or_else(|| seen.reports.values().find_map(life_of))?
+        }
+        _ => return None,
+    };
+    let first = origin::document_question(seen, life.incarnation).filter(|question| !seen.answers.contains_key(question));
     first.or_else(|| origin::next_question(seen, &BTreeSet::new()))
 }
 
 /// Replaces the volumes of an incarnation that can never serve. Returns whether it is one: it must get no more orders.
 pub(in crate::decide) fn abandon(seen: &Observation, decision: &mut Decision) -> bool {
+    if is_report_missed(seen) {
+        keep_confirmed(seen, decision);
+        return true;
+    }
     let Some(stuck) = Stuck::find(seen).filter(Stuck::is_unused) else { return false };
     if let Err(why) = lost_shards::check_silence(seen) {
         decision.status.waiting.push(why);
@@ -69,11 +80,25 @@ pub(in crate::decide) fn abandon(seen: &Observation, decision: &mut Decision) ->
     true
 }
 
-/// Keeps the loss that earlier passes have confirmed while the bucket is read again: only such a later read lets [`abandon`] act.
+/// Keeps the loss that earlier passes have confirmed while a report is missed, or the bucket is read again: only such a later read lets [`abandon`] act.
 pub(in crate::decide) fn keep_confirmed(seen: &Observation, decision: &mut Decision) {
-    if Stuck::find(seen).is_some_and(|stuck| stuck.is_unused()) && lost_shards::check_silence(seen).is_ok() {
+    if is_report_missed(seen) || (Stuck::find(seen).is_some_and(|stuck| stuck.is_unused()) && lost_shards::check_silence(seen).is_ok()) {
         decision.status.problems.extend(known(seen, ErrorClass::ShardsLost, FINDING).cloned());
     }
+}
+
+/// Whether a loss is being confirmed, and pods have only just fallen silent. If a lost store returns within so short a gap, their next reports
+/// still show that they heard it.
+fn is_report_missed(seen: &Observation) -> bool {
+    if known(seen, ErrorClass::ShardsLost, FINDING).is_none() {
+        return false;
+    }
+    let is_brief = |pod: &String| {
+        let since = seen.last_member(pod).and_then(|member| member.silent_since.as_ref());
+        since.is_none_or(|since| seen.now.duration_since(since.0).as_millis().abs() < i128::from(LOST_SILENCE_MILLIS))
+    };
+    let missed: Vec<String> = silent_pods(seen).into_iter().filter(|pod| !machines::is_gone(seen, pod)).collect();
+    !missed.is_empty() && missed.iter().all(is_brief)
 }
 
 /// Hands an incarnation that must keep its volumes to the repairs of a running cluster.
@@ -194,9 +219,13 @@ fn orphaned_fetch(seen: &Observation) -> Option<Life> {
     let is_bare = |report: &Report| report.shards.is_empty() && report.integrity.damaged.is_empty();
     let has_claim = |report: &Report| report.archive.as_ref().is_some_and(|archive| archive.unpublished.is_some());
     let fetching = seen.reports.values().find(|report| report.restore.is_some() || has_claim(report))?;
-    let NodeState::Member { cluster, incarnation } = fetching.state.clone() else { return None };
     let are_all_bare = places(seen).iter().all(|place| seen.reports.get(&place.pod).is_some_and(is_bare));
-    (are_all_bare && seen.cluster.spec.archive.is_some()).then_some(Life { cluster, incarnation })
+    life_of(fetching).filter(|_| are_all_bare && seen.cluster.spec.archive.is_some())
+}
+
+fn life_of(report: &Report) -> Option<Life> {
+    let NodeState::Member { cluster, incarnation } = report.state.clone() else { return None };
+    Some(Life { cluster, incarnation })
 }
 
 /// Whether the source is another path, and the cluster's own holds nothing. It may have been emptied, so it says nothing about the volumes.

@@ -240,3 +240,16 @@ fn the_empty_path_of_a_clone_does_not_show_that_volumes_are_unused() {
     assert_eq!(irreversible(&unseen), "");
     assert!(decide(&unseen).status.waiting.iter().any(|why| why.contains("nothing shows")));
 }
+
+#[test]
+fn a_missed_report_does_not_restart_the_confirmation() {
+    for before in phases() {
+        let missed = format!("{before}{TWO_LOST}> pass\nclock 10\npod orders-b-0 silent\n> pass\n");
+        let seen = seen_after(&missed);
+        assert_eq!((irreversible(&seen), seen.answers.len()), (String::new(), 2), "{before}");
+        for (seconds, expected) in [(9, "delete data-orders-a-0"), (10, "")] {
+            let seen = seen_after(&format!("{missed}clock {seconds}\n> pass\npod orders-b-0 holds b2\n> look"));
+            assert_eq!(irreversible(&seen), expected, "silent for {seconds} s after {before}");
+        }
+    }
+}
