@@ -134,6 +134,7 @@ pub fn decide(seen: &Observation) -> Decision {
             is_safe = !is_lost && go_on(seen, state, &mut decision);
         }
     }
+    unfinished::keep_given_up(seen, &mut decision.status);
     if !decision.look_again.is_zero() {
         let consequences = std::mem::take(&mut decision.status.problems);
         quarantine::resolve(seen, is_safe, &mut decision);

@@ -28,6 +28,9 @@ use strata_planner::{
     place,
 };
 
+const ALL_LOST: &str = "the volumes of this cluster are lost, and there is no archive to restore: delete the KVCluster and apply it again \
+                        to start with an empty cluster";
+
 /// Whether there is nothing left of the life that the state is about: the cluster begins again, or what the nodes hold is adopted.
 pub(super) fn is_over(seen: &Observation, state: &OperatorState) -> bool {
     is_all_new(seen, &state.plan) || is_superseded(seen, state)
@@ -49,9 +52,18 @@ fn has_served(seen: &Observation) -> bool {
     seen.state().is_none() && seen.cluster.status.as_ref().is_some_and(served)
 }
 
+/// Whether a new cluster without an archive has lost volumes that nobody saw unused. Its shards serve before the status says so.
+fn may_have_served(seen: &Observation) -> bool {
+    let is_replaced = |(pod, report): (&String, &Report)| {
+        seen.last_member(pod).and_then(|member| member.store.as_ref()?.parse::<StoreId>().ok()).is_some_and(|last| last != report.store)
+    };
+    let is_founding = seen.cluster.spec.archive.is_none() && seen.starting_phase() == Some(ClusterPhase::Creating);
+    is_founding && (seen.state().is_some() || seen.reports.iter().any(is_replaced)) && !unfinished::is_given_up(seen)
+}
+
 /// Whether every disk that the plan named is gone, and every node waits with a new one; volumes that were adopted had joined, so an empty one is
 /// none of them. There is nothing left on the nodes to go on with:
-/// the cluster begins again, from its bucket. Without an archive it does so only if it never ran, since that would be to forget in silence.
+/// the cluster begins again, from its bucket. Without an archive that would be to forget in silence, so it must not have run, nor [`may_have_served`] hold.
 fn is_all_new(seen: &Observation, plan: &PersistedPlan) -> bool {
     let is_new = |pod: &String| {
         let report = seen.reports.get(pod).filter(|report| report.state == NodeState::Empty);
@@ -157,10 +169,15 @@ pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
             persist(seen, decision, cluster, incarnation, PersistedPlan::default());
         }
         Bootstrap::Initialise if has_served(seen) || status.adding_archive.is_some_and(|phase| phase != AddingArchive::Possible) => {
-            let message = "the volumes of this cluster are lost, and there is no archive to restore: delete the KVCluster and apply it again \
-                           to start with an empty cluster";
             status.phase = ClusterPhase::Refused;
-            status::problem(seen, status, ErrorClass::NothingToRestore, message.to_owned(), false);
+            status::problem(seen, status, ErrorClass::NothingToRestore, ALL_LOST.to_owned(), false);
+        }
+        Bootstrap::Initialise if may_have_served(seen) => {
+            // The plan remembers the lost stores. Without one, the phase must.
+            if seen.state().is_none() {
+                status.phase = ClusterPhase::Refused;
+            }
+            status::problem(seen, status, ErrorClass::NothingToRestore, ALL_LOST.to_owned(), false);
         }
         // The phase stays, since it remembers that there was data.
         Bootstrap::Initialise if seen.starting_phase() == Some(ClusterPhase::Restoring) => {

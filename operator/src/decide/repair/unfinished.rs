@@ -27,11 +27,12 @@ use strata_base::{
     Epoch, Hlc, IncarnationId, StoreId,
     planted::{Mistake, planted},
 };
-use strata_crds::{ClusterPhase, ErrorClass};
+use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus};
 use strata_node_api::{MemberRole, NodeState, Report, ShardReport, ShardRole};
 use strata_planner::{PlannedShard, bootstrap::BucketFact};
 
 const FINDING: &str = "the cluster lost too many volumes, or its plan, before it served";
+const REPLACING: &str = "the cluster begins again when all pods report new volumes";
 
 /// An incarnation that cannot be completed as it was planned.
 struct Stuck<'a> {
@@ -84,6 +85,24 @@ pub(in crate::decide) fn abandon(seen: &Observation, decision: &mut Decision) ->
 pub(in crate::decide) fn keep_confirmed(seen: &Observation, decision: &mut Decision) {
     if is_report_missed(seen) || (Stuck::find(seen).is_some_and(|stuck| stuck.is_unused()) && lost_shards::check_silence(seen).is_ok()) {
         decision.status.problems.extend(known(seen, ErrorClass::ShardsLost, FINDING).cloned());
+    }
+}
+
+/// Whether the status says that the incarnation is given up, because the volumes that were left had no write.
+pub(in crate::decide) fn is_given_up(seen: &Observation) -> bool {
+    [FINDING, REPLACING].into_iter().any(|finding| known(seen, ErrorClass::ShardsLost, finding).is_some())
+}
+
+/// Keeps that in the status while the volumes are replaced. Without an archive, nothing else allows the cluster to begin again.
+pub(in crate::decide) fn keep_given_up(seen: &Observation, status: &mut KVClusterStatus) {
+    if seen.cluster.spec.archive.is_some() || status.phase != ClusterPhase::Creating || !is_given_up(seen) {
+        return;
+    }
+    let is_same = seen.cluster.status.as_ref().is_some_and(|last| last.incarnation == status.incarnation);
+    let is_replacing = !silent_pods(seen).is_empty() || seen.reports.values().all(|report| report.state == NodeState::Empty);
+    let is_told = status.problems.iter().any(|problem| problem.class == ErrorClass::ShardsLost);
+    if is_same && is_replacing && !is_told && are_replicas_blank(seen) {
+        tell(seen, status, ErrorClass::ShardsLost, REPLACING, "");
     }
 }
 
@@ -179,10 +198,7 @@ impl<'a> Stuck<'a> {
     fn is_unused(&self) -> bool {
         let seen = self.seen;
         if !self.is_restore {
-            // A tablet that does not open reports no write.
-            let is_sound = seen.reports.values().all(|report| total_loss::unsound(report).next().is_none());
-            return is_sound
-                && replicas(seen).all(|held| held.hlc == Hlc::ZERO && held.last_index <= held.applied && !may_commit(seen, held));
+            return are_replicas_blank(seen);
         }
         !may_publish(seen) && (self.is_published() != Some(true) || planted(Mistake::PublishedRestoreAbandoned))
     }
@@ -231,6 +247,13 @@ fn life_of(report: &Report) -> Option<Life> {
 /// Whether the source is another path, and the cluster's own holds nothing. It may have been emptied, so it says nothing about the volumes.
 fn is_path_empty(seen: &Observation) -> bool {
     origin::chosen(seen, &BTreeSet::new()).is_some_and(|chosen| !chosen.source.is_own)
+}
+
+/// Whether no replica has any write, or can commit one.
+fn are_replicas_blank(seen: &Observation) -> bool {
+    // A tablet that does not open reports no write.
+    let is_sound = seen.reports.values().all(|report| total_loss::unsound(report).next().is_none());
+    is_sound && replicas(seen).all(|held| held.hlc == Hlc::ZERO && held.last_index <= held.applied && !may_commit(seen, held))
 }
 
 fn may_publish(seen: &Observation) -> bool {

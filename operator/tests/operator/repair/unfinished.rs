@@ -54,7 +54,11 @@ fn a_cluster_that_loses_a_majority_before_it_serves_begins_again() {
         let after = |more: &str| irreversible(&seen_after(&format!("{before}{TWO_LOST}{more}")));
         assert_eq!(after("> pass\nclock 9\n> look"), "", "{before}");
         assert_eq!(after(CONFIRMED), "delete data-orders-a-0", "{before}");
-        assert_eq!(after("pod orders-a-0 holds a2\n> look"), "begin anew", "{before}");
+        assert_eq!(after("> pass\npod orders-a-0 holds a2\n> look"), "begin anew", "{before}");
+        let slowly = "> pass\npod orders-a-0 silent\n> pass\nclock 60\n> pass\n> restart operator\n> pass\npod orders-a-0 holds a2\n> look";
+        assert_eq!(after(slowly), "begin anew", "{before}");
+        let unwitnessed = if before.starts_with(ARCHIVE) { "begin anew" } else { "" };
+        assert_eq!(after("pod orders-a-0 holds a2\n> look"), unwitnessed, "{before}");
     }
 }
 
@@ -250,6 +254,18 @@ fn a_missed_report_does_not_restart_the_confirmation() {
         for (seconds, expected) in [(9, "delete data-orders-a-0"), (10, "")] {
             let seen = seen_after(&format!("{missed}clock {seconds}\n> pass\npod orders-b-0 holds b2\n> look"));
             assert_eq!(irreversible(&seen), expected, "silent for {seconds} s after {before}");
+        }
+    }
+}
+
+#[test]
+fn a_founding_that_may_have_served_does_not_begin_again_in_silence() {
+    for state in ["", "state deleted\n"] {
+        let mut seen = seen_after(&format!("{EMPTY}> pass\n> pass\n> pass\n{state}{TWO_LOST}pod orders-a-0 holds a2\n> look"));
+        for _ in 0..3 {
+            assert_eq!(irreversible(&seen), "", "{state}");
+            assert!(said(&seen, ErrorClass::NothingToRestore).contains("apply it again"), "{state}");
+            ready_after(&mut seen, 10);
         }
     }
 }
