@@ -2,9 +2,9 @@
 
 use super::{add_archive, epoch::hold_epoch, repair::unfinished, restore_plan, status};
 use crate::{
-    bucket::{PlannedRestore, Question},
+    bucket::{Inquiry, PlannedRestore, Question},
     decision::{Act, Decision},
-    life::{self, Life},
+    life::Life,
     limits::{OUTLINED_STATE_BYTES_MAX, SILENT_SECONDS_MAX},
     names::fingerprint,
     observation::Observation,
@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 use strata_archive::format::documents::{Document, ParentReference, TableDocument};
-use strata_base::{FeatureLevel, IncarnationId, SlotRange, StoreId};
+use strata_base::{FeatureLevel, Hlc, IncarnationId, SlotRange, StoreId};
 use strata_crds::{AddingArchive, ClusterPhase, ErrorClass, KVClusterStatus, KVObjectStoreSpec, Slots};
 use strata_founding::{Beginning, STANDALONE, first_document, gaps};
 use strata_node_api::{NodeState, Report, ShardReport};
@@ -105,7 +105,10 @@ pub(super) fn confirm(seen: &Observation, state: &OperatorState, decision: &mut 
 pub(super) fn without_state(seen: &Observation, decision: &mut Decision) {
     if let Some(life) = restore_plan::interrupted(seen) {
         match restore_plan::rebuild(seen, &life) {
-            Ok(Some(plan)) => return persist(seen, decision, life.cluster, life.incarnation, plan),
+            Ok(Some(plan)) => {
+                decision.status.phase = ClusterPhase::Restoring;
+                return persist(seen, decision, life.cluster, life.incarnation, plan);
+            }
             Ok(None) => {}
             Err(waiting) => {
                 decision.status.waiting.push(waiting.to_owned());
@@ -298,22 +301,28 @@ fn initialise(seen: &Observation, decision: &mut Decision) {
     }
     let incarnation = new_incarnation(seen);
     if let Some(planned) = first_shards(seen, decision, incarnation) {
-        found_cluster(seen, decision, incarnation, &planned);
+        let life = Life { cluster: seen.cluster.metadata.uid.clone().unwrap_or_default(), incarnation };
+        let plan = founding_plan(seen, &life, &planned);
+        found_cluster(seen, decision, life, plan);
     }
 }
 
-/// Plans a founding again that lost its state while replicas were being created: the same stores give the same plan. Returns whether it did.
+/// The founding that lost its state, or its KVCluster, while replicas were being created.
+fn interrupted_founding(seen: &Observation) -> Option<Life> {
+    let Some(life) = Life::last_known(seen) else {
+        // No status says that the missing shards never existed, so the others must be as new.
+        let is_blank = |report: &Report| report.restore.is_none() && report.shards.iter().all(|held| held.hlc == Hlc::ZERO);
+        return unfinished::orphaned_creation(seen).filter(|_| seen.reports.values().all(is_blank));
+    };
+    let is_own = Some(&life.cluster) == seen.cluster.metadata.uid.as_ref();
+    let is_creating = is_own && seen.starting_phase() == Some(ClusterPhase::Creating) && unfinished::are_all_intact(seen, &life);
+    (is_creating && !matches!(choose(seen, BucketFact::Reading), Bootstrap::Adopt { .. })).then_some(life)
+}
+
+/// Plans such a founding again: the same stores give the same plan. Returns whether it did.
 fn resume_founding(seen: &Observation, decision: &mut Decision) -> bool {
-    let is_own = |life: &Life| Some(&life.cluster) == seen.cluster.metadata.uid.as_ref();
-    let Some(life) = Life::last_known(seen).filter(is_own) else { return false };
-    let is_here = |store: StoreId| seen.reports.values().any(|report| report.store == store);
-    // A shard that was lost with its stores, or does not open, must not be created again.
-    let is_intact = |report: &Report| report.integrity.damaged.is_empty() && report.heard.iter().all(|heard| is_here(heard.store));
-    let are_all_intact = life::ours(seen, &life).filter(|(_, report)| is_intact(report)).count() == places(seen).len();
-    let never_ran = seen.starting_phase() == Some(ClusterPhase::Creating) && tables::catalog(seen).version == 0;
-    if !never_ran || !are_all_intact || matches!(choose(seen, BucketFact::Reading), Bootstrap::Adopt { .. }) {
-        return false;
-    }
+    let has_run = seen.reports.values().filter_map(|report| report.tables.as_ref()).any(|tables| tables.catalog.version > 0);
+    let Some(life) = interrupted_founding(seen).filter(|_| !has_run) else { return false };
     let Some(planned) = first_shards(seen, decision, life.incarnation) else { return false };
     let is_planned = |held: &ShardReport| {
         let members: BTreeSet<_> = held.members.iter().map(|member| (member.peer, member.store)).collect();
@@ -321,9 +330,18 @@ fn resume_founding(seen: &Observation, decision: &mut Decision) -> bool {
         held.needs_source.is_none() && same.is_some_and(|shard| members == shard.members.iter().copied().collect::<BTreeSet<_>>())
     };
     let mut created = seen.reports.values().flat_map(|report| &report.shards).filter(|held| !held.members.is_empty());
-    let is_same_plan = created.all(is_planned);
+    let mut is_same_plan = created.all(is_planned);
+    let mut plan = founding_plan(seen, &life, &planned);
+    // The deleted KVCluster may have claimed the path, and published its plan.
+    if let Some(Inquiry::Found(found)) = origin::document_question(seen, life.incarnation).and_then(|question| seen.answers.get(&question))
+    {
+        let owner = found.owner.as_ref().filter(|owner| owner.incarnation == life.incarnation);
+        plan.continues |= owner.is_some();
+        plan.gone = owner.and_then(|owner| origin::gone(seen, owner));
+        is_same_plan &= found.document.is_none() || found.document == plan.document;
+    }
     if is_same_plan {
-        found_cluster(seen, decision, life.incarnation, &planned);
+        found_cluster(seen, decision, life, plan);
     }
     is_same_plan
 }
@@ -334,16 +352,19 @@ fn first_shards(seen: &Observation, decision: &mut Decision, incarnation: Incarn
     placed(seen, decision, incarnation, &TableDocument::default(), slots)
 }
 
-fn found_cluster(seen: &Observation, decision: &mut Decision, incarnation: IncarnationId, planned: &[PlannedShard]) {
-    let cluster = seen.cluster.metadata.uid.clone().unwrap_or_default();
+fn founding_plan(seen: &Observation, life: &Life, planned: &[PlannedShard]) -> PersistedPlan {
     let mut plan = view::to_persisted(planned);
     plan.feature_level = super::versions::first_level(seen);
     if seen.cluster.spec.archive.is_some() {
-        plan.document = Some(document(seen, &cluster, incarnation, None, planned));
+        plan.document = Some(document(seen, &life.cluster, life.incarnation, None, planned));
         plan.continues = origin::has_unused_claim(seen);
     }
+    plan
+}
+
+fn found_cluster(seen: &Observation, decision: &mut Decision, life: Life, plan: PersistedPlan) {
     decision.status.phase = ClusterPhase::Creating;
-    persist(seen, decision, cluster, incarnation, plan);
+    persist(seen, decision, life.cluster, life.incarnation, plan);
 }
 
 fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {

@@ -1,6 +1,7 @@
 //! Rebuilds the plan of a restore after the operator's state was lost. `cluster/0` has its members and cuts: nodes report that document until it
 //! is published, and then the bucket has it.
 
+use super::repair::unfinished;
 use crate::{
     bucket::{Inquiry, Question},
     life::{self, Life},
@@ -13,10 +14,12 @@ use strata_archive::format::documents::{ClusterDocument, Document, ShardDocument
 use strata_crds::ClusterPhase;
 use strata_planner::PlannedShard;
 
-/// The incarnation that was being restored when the state was lost, if a node belongs to it.
+/// The incarnation that was being restored when the state was lost, if a node belongs to it. Of a deleted KVCluster, only the document tells
+/// whether it was a restore.
 pub(super) fn interrupted(seen: &Observation) -> Option<Life> {
     let is_lost = seen.state().is_none() && seen.starting_phase() == Some(ClusterPhase::Restoring);
-    Life::last_known(seen).filter(|life| is_lost && life::ours(seen, life).next().is_some())
+    let own = Life::last_known(seen).filter(|life| is_lost && life::ours(seen, life).next().is_some());
+    own.or_else(|| unfinished::orphaned_creation(seen).filter(|_| seen.cluster.spec.archive.is_some()))
 }
 
 /// What to ask the bucket for it.

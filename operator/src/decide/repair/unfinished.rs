@@ -29,7 +29,10 @@ use strata_base::{
 };
 use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus};
 use strata_node_api::{MemberRole, NodeState, Report, ShardReport, ShardRole};
-use strata_planner::{PlannedShard, bootstrap::BucketFact};
+use strata_planner::{
+    PlannedShard,
+    bootstrap::{self, Bootstrap, BootstrapRefusal, BucketFact},
+};
 
 const FINDING: &str = "the cluster lost too many volumes, or its plan, before it served";
 const REPLACING: &str = "the cluster begins again when all pods report new volumes";
@@ -237,6 +240,27 @@ fn orphaned_fetch(seen: &Observation) -> Option<Life> {
     let fetching = seen.reports.values().find(|report| report.restore.is_some() || has_claim(report))?;
     let are_all_bare = places(seen).iter().all(|place| seen.reports.get(&place.pod).is_some_and(is_bare));
     life_of(fetching).filter(|_| are_all_bare && seen.cluster.spec.archive.is_some())
+}
+
+/// The incarnation of a KVCluster that was deleted while its replicas were being created, if all its volumes are back unchanged.
+/// It may have served, so it goes on, as it would if it had enough replicas to be adopted.
+pub(in crate::decide) fn orphaned_creation(seen: &Observation) -> Option<Life> {
+    let life = seen.reports.values().find_map(life_of).filter(|_| Life::last_known(seen).is_none())?;
+    let created = || replicas(seen).filter(|held| !held.members.is_empty());
+    let is_unchanged = |held: &ShardReport| held.shard_epoch == Epoch(1) && held.members.iter().all(|member| is_here(seen, member.store));
+    // The first document may bring the first version of the catalog.
+    let has_run = seen.reports.values().filter_map(|report| report.tables.as_ref()).any(|tables| tables.catalog.version > 1);
+    let is_new = !has_run && created().next().is_some() && created().all(is_unchanged);
+    let is_archived = seen.reports.values().any(|report| report.archive.is_some());
+    let choice = bootstrap::decide(&view::bootstrap_view(seen, BucketFact::Reading));
+    let is_incomplete = matches!(choice, Bootstrap::Refuse(BootstrapRefusal::Ambiguous { .. }));
+    (is_new && is_incomplete && is_archived == seen.cluster.spec.archive.is_some() && are_all_intact(seen, &life)).then_some(life)
+}
+
+/// Whether all pods have sound volumes of an incarnation. A shard that was lost with its stores, or does not open, must not be created again.
+pub(in crate::decide) fn are_all_intact(seen: &Observation, life: &Life) -> bool {
+    let is_intact = |report: &Report| report.integrity.damaged.is_empty() && report.heard.iter().all(|heard| is_here(seen, heard.store));
+    life::ours(seen, life).filter(|(_, report)| is_intact(report)).count() == places(seen).len()
 }
 
 fn life_of(report: &Report) -> Option<Life> {

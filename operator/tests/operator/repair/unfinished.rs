@@ -15,7 +15,7 @@ use strata_operator::{
     decide::decide,
     decision::Act,
     observation::Observation,
-    state::PersistedPlan,
+    state::{OperatorState, PersistedPlan},
 };
 
 const ARCHIVE: &str = "archive\nbucket holds 7 of old-uid until 9000\n";
@@ -267,5 +267,31 @@ fn a_founding_that_may_have_served_does_not_begin_again_in_silence() {
             assert!(said(&seen, ErrorClass::NothingToRestore).contains("apply it again"), "{state}");
             ready_after(&mut seen, 10);
         }
+    }
+}
+
+#[test]
+fn a_cluster_that_is_recreated_between_two_shards_goes_on() {
+    let [.., restored] = phases();
+    let founded = format!("{EMPTY}> pass\n> pass\n> pass\n");
+    let answers = seen_after(&format!("{restored}{TWO_LOST}> look")).answers;
+    let essence =
+        |state: &OperatorState| (state.cluster.clone(), state.incarnation, state.plan.members.clone(), state.plan.document.clone());
+    let persisted = |seen: &Observation| {
+        decide(seen).acts.iter().find_map(|act| if let Act::Persist(state) = act { Some(essence(state)) } else { None })
+    };
+    for (before, phase) in
+        [(format!("archive\n{founded}"), ClusterPhase::Creating), (founded, ClusterPhase::Creating), (restored, ClusterPhase::Restoring)]
+    {
+        let mut seen = seen_after(&format!("{before}> look"));
+        let old = seen.state().map(essence);
+        (seen.state, seen.cluster.status, seen.cluster.metadata.uid) = (Ok(None), None, Some("new-uid".to_owned()));
+        seen.answers.clone_from(&answers);
+        seen.reports.values_mut().for_each(|report| report.shards.truncate(1));
+        assert_eq!((persisted(&seen), decide(&seen).status.phase), (old, phase), "{before}");
+        node(&mut seen, A).shards[0].hlc = Hlc::from_millis(1);
+        assert_eq!(persisted(&seen).is_some(), phase == ClusterPhase::Restoring, "no shard is created empty beside written ones");
+        node(&mut seen, A).shards[0].shard_epoch.0 += 1;
+        assert_eq!(persisted(&seen), None, "replicas have moved, so the missing shard may have existed");
     }
 }
