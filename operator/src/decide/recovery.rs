@@ -132,7 +132,7 @@ fn check(seen: &Observation, life: &Life, view: &View, named: &BTreeSet<StoreId>
             "no shard loses its quorum by {named:?} alone: copy all missingStores of status.quorumLost, or remove the field"
         ));
     }
-    if catalog.feature_level < FeatureLevel::FORCED_RECOVERY {
+    if super::versions::recovery_level(seen) < FeatureLevel::FORCED_RECOVERY {
         let (level, needed) = (catalog.feature_level, FeatureLevel::FORCED_RECOVERY);
         return Err(format!("the cluster is at feature level {level}, and a forced recovery needs {needed}: restore the cluster"));
     }
@@ -185,7 +185,7 @@ fn force(seen: &Observation, life: &Life, view: &View, shard: ShardId, decision:
         refuse(seen, decision, format!("shard {shard} cannot be recovered on {pod}: {why}{offer}"));
     }
     let may_elect = held.iter().any(|(.., other)| other.survivor.is_none() && other.shard_epoch >= best.shard_epoch);
-    let has_catalog = report.tables.as_ref().is_some_and(|own| own.catalog.version == tables::catalog(seen).version);
+    let has_catalog = report.tables.as_ref().map_or(0, |own| own.catalog.version) == tables::catalog(seen).version;
     if has_catalog && (survivor.is_chosen || !may_elect) {
         let (kind, reason) = (
             OrderKind::ForceMembers { shard, shard_epoch: best.shard_epoch, accepted_hole },

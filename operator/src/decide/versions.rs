@@ -40,6 +40,15 @@ pub(super) fn first_level(seen: &Observation) -> Option<FeatureLevel> {
     seen.cluster.spec.feature_level.is_none().then_some(highest)
 }
 
+/// The level that a forced recovery may count on. A new cluster needs its first shard to agree on a catalog, so until then it is the level that
+/// the cluster is about to get.
+pub(super) fn recovery_level(seen: &Observation) -> FeatureLevel {
+    let catalog = tables::catalog(seen);
+    let declared = seen.cluster.spec.feature_level.map(|level| FeatureLevel(level.unsigned_abs()));
+    let first = declared.or_else(|| seen.state()?.plan.feature_level).filter(|_| catalog.version == 0);
+    first.map_or(catalog.feature_level, |first| seen.reports.values().map(|report| report.newest_level).fold(first, FeatureLevel::min))
+}
+
 /// The level of the next catalog. The status says why, if that is not the declared one.
 pub(super) fn next_level(seen: &Observation, life: &Life, decision: &mut Decision) -> FeatureLevel {
     let (current, supported) = (tables::catalog(seen).feature_level, supported(seen));

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 use strata_archive::{read::lineage::LineageError, restore::PlanError};
 use strata_base::{FeatureLevel, Hlc, IncarnationId, StoreId};
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_node_api::Heard;
+use strata_node_api::{Heard, OrderKind, Survivor};
 use strata_operator::{
     bucket::{Finding, Inquiry},
     decide::decide,
@@ -294,4 +294,22 @@ fn a_cluster_that_is_recreated_between_two_shards_goes_on() {
         node(&mut seen, A).shards[0].shard_epoch.0 += 1;
         assert_eq!(persisted(&seen), None, "replicas have moved, so the missing shard may have existed");
     }
+}
+
+#[test]
+fn a_founding_that_loses_its_first_shard_after_a_write_can_be_recovered() {
+    let mut seen = seen_after(&format!("{EMPTY}> pass\n> pass\n> pass\n{TWO_LOST}> look"));
+    node(&mut seen, A).shards[0].hlc = Hlc::from_millis(1);
+    ready_after(&mut seen, 10);
+    let lost = [StoreId(0xb1), StoreId(0xc1)];
+    seen.cluster.spec.repair.lost_stores = lost.iter().map(StoreId::to_string).collect();
+    assert!(said(&seen, ErrorClass::RecoveryRefused).contains("feature level 1"), "the manifest declares that level");
+    seen.cluster.spec.feature_level = None;
+    seen.state.iter_mut().flatten().for_each(|state| state.plan.feature_level = Some(FeatureLevel::NEWEST));
+    assert_eq!(irreversible(&seen), "ban on orders-a-0");
+
+    node(&mut seen, A).banned.extend(lost);
+    node(&mut seen, A).shards[0].survivor = Some(Survivor { last_term: 1, is_chosen: false, failure: None, hole: None });
+    let is_forced = |act: &Act| matches!(act, Act::Order { order, .. } if matches!(order.order, OrderKind::ForceMembers { .. }));
+    assert!(decide(&seen).acts.iter().any(is_forced));
 }
