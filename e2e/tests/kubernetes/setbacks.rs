@@ -1,6 +1,8 @@
 //! A restore loses volumes, nodes and the operator, and nobody helps. A gate before the lab's S3 server holds it in each phase that needs the bucket.
+//! An admission policy holds it before the nodes join, and a stopped DNS server between the creation of replicas and their first election.
 
 use crate::world::World;
+use k8s_openapi::api::core::v1::ConfigMap;
 use redis::Value;
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 use strata_crds::{JobPhase, KVBackup, KVClusterStatus, KVObjectStore};
@@ -26,6 +28,7 @@ use tokio::{
 const DEADLINE: Duration = Duration::from_secs(180);
 const KEYS: i64 = 100;
 const NAME: &str = "resumed";
+const STATE: &str = "resumed-operator-state";
 const PODS: [&str; 3] = ["resumed-a-0", "resumed-b-0", "resumed-c-0"];
 
 /// The method of the request that a phase cannot do without, and a part of its path.
@@ -35,6 +38,24 @@ const PLANNING: Phase = ("GET", "/OWNER");
 const FETCHING: Phase = ("GET", ".sst");
 const CLAIMING: Phase = ("PUT", "/OWNER");
 const PUBLISHING: Phase = ("PUT", "/cluster/");
+
+/// The operator gives no order before the status names the incarnation.
+const NO_INCARNATION: &str = "
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: no-incarnation}
+spec:
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [strata.dev], apiVersions: ['*'], operations: [UPDATE], resources: [kvclusters/status], resourceNames: [resumed]}
+  validations:
+    - expression: '!has(object.status) || !has(object.status.incarnation) || object.status.incarnation == null'
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: no-incarnation}
+spec: {policyName: no-incarnation, validationActions: [Deny]}
+";
 
 pub async fn a_restore_outlasts_losses_in_each_phase(world: &mut World) -> Result<(), Failure> {
     let gate = Gate::start(world).await?;
@@ -55,23 +76,64 @@ pub async fn a_restore_outlasts_losses_in_each_phase(world: &mut World) -> Resul
     for phase in [PLANNING, FETCHING, CLAIMING, PUBLISHING] {
         gate.close(phase);
         planned = planned.or(gate.until_held(&cluster).await?.incarnation);
-        lose_volume(world, &cluster, PODS[0]).await?;
-        world.kube.delete(&["pod", PODS[1], "--grace-period=1"]).await?;
-        lose_operator(world).await?;
+        lose_one_of_each(world, &cluster, PODS[0]).await?;
+        world.kube.delete(&["configmap", STATE]).await?;
     }
-    let restored = finish(world, &cluster, &gate).await?;
-    Failure::unless(restored == planned, || format!("a majority was left of {planned:?}, and it began again as {restored:?}"))?;
+    check_same(planned, finish(world, &cluster, &gate).await?)?;
 
-    gate.close(CLAIMING);
+    gate.close(PLANNING);
     world.kube.apply(&manifest(NAME, &spec)).await?;
-    let planned = gate.until_held(&cluster).await?.incarnation;
-    for pod in &PODS[1..] {
-        lose_volume(world, &cluster, pod).await?;
-    }
-    let is_new = |status: &KVClusterStatus| if status.incarnation == planned { Err(format!("{:?}", status.problems)) } else { Ok(()) };
-    cluster.until(DEADLINE, "begins again", is_new).await?;
-    finish(world, &cluster, &gate).await?;
+    world.kube.apply(NO_INCARNATION).await?;
+    let planned = lose_while_joining(world, &cluster, &gate).await;
+    world.kube.delete(&["validatingadmissionpolicybinding,validatingadmissionpolicy", "no-incarnation"]).await?;
+    check_same(planned?, gate.until_held(&cluster).await?.incarnation)?;
+
+    world.lab.hold("coredns").await?;
+    let planned = begin_again_and_lose_while_creating(world, &cluster).await;
+    world.lab.release("coredns").await?;
+    check_same(planned?, finish(world, &cluster, &gate).await?)?;
     world.kube.delete(&["kvbackup/resumed", "kvobjectstore/gated"]).await
+}
+
+fn check_same(planned: Option<String>, found: Option<String>) -> Result<(), Failure> {
+    Failure::unless(found == planned, || format!("a majority was left of {planned:?}, and it began again as {found:?}"))
+}
+
+/// Returns the planned incarnation. The state stays: no node knows the plan yet, so its loss would only lead back to planning.
+async fn lose_while_joining(world: &World, cluster: &Cluster, gate: &Gate) -> Result<Option<String>, Failure> {
+    let patch = r#"--patch={"status":{"incarnation":"0000000000000001"}}"#;
+    let probe = ["patch", "kvcluster", NAME, "--subresource=status", "--type=merge", "--dry-run=server", patch];
+    let is_denied = async || match world.kube.kubectl(&probe).await.map_err(|failure| failure.to_string()) {
+        Err(said) if said.contains("no-incarnation") => Ok(()),
+        Ok(said) | Err(said) => Err(said),
+    };
+    gate.until_held(cluster).await?;
+    wait::until(DEADLINE, "the admission policy is in effect", is_denied).await?;
+    gate.close(CLAIMING);
+    let incarnation = |state: &ConfigMap| {
+        let text = state.data.as_ref().and_then(|data| data.get("state.json")).cloned().unwrap_or_default();
+        let state: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+        state["incarnation"].as_str().map(str::to_owned).ok_or(text)
+    };
+    let planned = world.kube.until(STATE, DEADLINE, "the restore is planned", incarnation).await?;
+    lose_one_of_each(world, cluster, PODS[2]).await.map(|()| Some(planned))
+}
+
+/// Loses a majority, and returns the next incarnation. Its nodes cannot resolve each other, while the operator and the bucket need no names.
+async fn begin_again_and_lose_while_creating(world: &World, cluster: &Cluster) -> Result<Option<String>, Failure> {
+    let lost = cluster.status().await?.incarnation;
+    for pod in &PODS[1..] {
+        lose_volume(world, cluster, pod).await?;
+    }
+    let has_replicas = |status: &KVClusterStatus| {
+        let is_creating = status.incarnation != lost && status.members.iter().any(|member| member.replicas > 0);
+        if is_creating { Ok(()) } else { Err(format!("{:?}, {:?}", status.problems, status.waiting)) }
+    };
+    let planned = cluster.until(DEADLINE, "begins again and creates replicas", has_replicas).await?.incarnation;
+    lose_one_of_each(world, cluster, PODS[0]).await?;
+    world.kube.delete(&["configmap", STATE]).await?;
+    let members = cluster.status().await?.members;
+    Failure::unless(members.iter().all(|member| member.leaders == 0), || format!("the restore was not held: {members:?}")).map(|()| planned)
 }
 
 /// A new pod starts at once, while the kubelet restarts a container later each time.
@@ -80,12 +142,15 @@ async fn lose_volume(world: &World, cluster: &Cluster, pod: &str) -> Result<(), 
     world.kube.delete(&["pod", pod, "--grace-period=1"]).await
 }
 
-async fn lose_operator(world: &World) -> Result<(), Failure> {
+/// Loses the volume of a pod, the node of another, and the operator.
+async fn lose_one_of_each(world: &World, cluster: &Cluster, emptied: &str) -> Result<(), Failure> {
+    lose_volume(world, cluster, emptied).await?;
+    world.kube.delete(&["pod", PODS[1], "--grace-period=1"]).await?;
     for pod in install::operators(&world.kube).await? {
         let (name, namespace) = (pod.metadata.name.unwrap_or_default(), pod.metadata.namespace.unwrap_or_default());
         world.kube.delete(&["pod", &name, "--namespace", &namespace, "--grace-period=1"]).await?;
     }
-    world.kube.delete(&["configmap", "resumed-operator-state"]).await
+    Ok(())
 }
 
 /// Lets the restore end, counts its keys, and removes the cluster. Returns its incarnation.
