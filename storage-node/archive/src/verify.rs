@@ -101,6 +101,8 @@ pub struct BackupRestorable {
     pub time_ms: u64,
     /// The bytes of its checkpoints and log, without cold values; or why it cannot be restored.
     pub bytes: Result<u64, String>,
+    /// The key of one of its segments that is damaged or missing. A restore succeeds, but lacks cold values.
+    pub lost_segment: Option<String>,
 }
 
 impl Report {

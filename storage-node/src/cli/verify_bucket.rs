@@ -134,8 +134,12 @@ fn as_text(report: &Report, settings: &config::Archive, is_quick: bool) -> Strin
     for one in &report.incarnations {
         describe(one, &mut text);
     }
-    for BackupRestorable { name, incarnation, time_ms, bytes } in &report.backups {
-        let state = bytes.as_ref().map_or_else(|why| format!("cannot be restored: {why}"), |bytes| format!("{bytes} bytes"));
+    for BackupRestorable { name, incarnation, time_ms, bytes, lost_segment } in &report.backups {
+        let state = match (bytes, lost_segment) {
+            (Err(why), _) => format!("cannot be restored: {why}"),
+            (Ok(bytes), Some(key)) => format!("{bytes} bytes, but {}", lacks_cold_values(key)),
+            (Ok(bytes), None) => format!("{bytes} bytes"),
+        };
         let _ = writeln!(text, "backup {name}: {}, incarnation {incarnation}, {state}", rfc3339(*time_ms));
     }
     let _ = match &report.choice {
@@ -160,6 +164,10 @@ fn as_text(report: &Report, settings: &config::Archive, is_quick: bool) -> Strin
         report.unreferenced.len()
     );
     text
+}
+
+fn lacks_cold_values(segment: &str) -> String {
+    format!("it lacks cold values: {segment} is damaged or missing")
 }
 
 fn describe(one: &Restorable, text: &mut String) {
@@ -207,7 +215,8 @@ fn as_json(report: &Report, settings: &config::Archive, is_quick: bool) -> Value
         value
     };
     let backup = |one: &BackupRestorable| {
-        let (bytes, error) = (one.bytes.as_ref().ok(), one.bytes.as_ref().err());
+        let (bytes, error) =
+            (one.bytes.as_ref().ok(), one.bytes.clone().err().or_else(|| one.lost_segment.as_deref().map(lacks_cold_values)));
         json!({ "name": one.name, "incarnation": one.incarnation, "timeMillis": one.time_ms, "bytes": bytes, "error": error })
     };
     let choice = match &report.choice {

@@ -32,10 +32,15 @@ impl Plans<'_> {
 
     pub(super) async fn backups(&mut self) -> Vec<BackupRestorable> {
         let (lineage, mut backups) = (self.lineage, Vec::new());
+        let damaged = self.client.damaged();
         for (at, found) in &lineage.incarnations {
             for backup in found.backups() {
                 let bytes = self.plan(at.incarnation, &backup.into()).await.and_then(|plan| bytes_if_whole(&plan));
-                backups.push(BackupRestorable { name: backup.name.clone(), incarnation: at.incarnation, time_ms: backup.time_ms, bytes });
+                let (incarnation, time_ms) = (at.incarnation, backup.time_ms);
+                // The pass may have withdrawn what its walk missed, if retention moved meanwhile.
+                let mut lost = self.findings.lost_segments.get(&(incarnation, time_ms)).into_iter().flatten().copied();
+                let lost_segment = lost.find(|name| self.findings.is_lost(&damaged, at, *name)).map(|name| at.path.key(name));
+                backups.push(BackupRestorable { name: backup.name.clone(), incarnation, time_ms, bytes, lost_segment });
             }
         }
         backups.sort_by_key(|backup| backup.time_ms);

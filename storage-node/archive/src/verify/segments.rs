@@ -46,8 +46,14 @@ impl Rows {
     }
 
     /// Those that a backup or some moment from the floor on needs.
-    pub(super) fn needed(self, floor_ms: u64) -> Vec<SegmentRow> {
-        self.0.into_values().filter(|row| row.detached == Hlc::ZERO || row.detached.millis() >= floor_ms).collect()
+    pub(super) fn needed(&self, floor_ms: u64) -> Vec<SegmentRow> {
+        self.0.values().filter(|row| row.detached == Hlc::ZERO || row.detached.millis() >= floor_ms).copied().collect()
+    }
+
+    /// The segments that hold the cold values of each backup, with its moment.
+    pub(super) fn of_backups(&self) -> impl Iterator<Item = (u64, Name)> {
+        let attached = self.0.iter().filter(|(_, row)| row.detached == Hlc::ZERO);
+        attached.filter_map(|(&(backup_ms, _, name), _)| Some((backup_ms?, name)))
     }
 }
 

@@ -201,10 +201,7 @@ fn what_retention_removes_during_a_verification_is_not_missing_and_a_loss_still_
     }
 }
 
-#[test]
-fn a_backup_with_a_gap_in_its_log_is_not_sound() {
-    let world = world();
-    world.put_log(1, 2, 2, &[(7, 0, entries(46, 50))]);
+fn record_backups(world: &World, times_ms: &[u64]) {
     let backup = |time_ms: u64| Backup {
         name: format!("at-{time_ms}"),
         time_ms,
@@ -214,9 +211,35 @@ fn a_backup_with_a_gap_in_its_log_is_not_sound() {
         log: BTreeMap::new(),
         object: None,
     };
-    let retention = Some(Retention { backups: vec![backup(30_000), backup(48_000)], ..Retention::default() });
+    let retention = Some(Retention { backups: times_ms.iter().copied().map(backup).collect(), ..Retention::default() });
     let first = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
     world.put(Name::Cluster(IncarnationId(1), 1), ClusterDocument { number: 1, retention, ..first }.encode());
+}
+
+#[test]
+fn a_lost_segment_marks_only_the_backups_that_have_it_attached() {
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, &[1], &[(7, None, Vec::new())]);
+    let rows = ["none", "1 0", "0 0", "0 4000"];
+    world.put_log(1, 1, 0, &[(7, 0, (1..).zip(rows).map(|(index, row)| entry(index, index * 1_000, row)).collect())]);
+    world.put_checkpoint(1, 7, 0, cut(0, 1));
+    world.put(segment_name(1), "x".into());
+    record_backups(&world, &[2_000, 3_000, 4_000]);
+    let key = layout().key(segment_name(0));
+    for (stored, is_lost) in [(Some("x"), false), (Some("too long"), true), (None, true)] {
+        world.bucket.tamper(&key, |_| stored.map(Bytes::from));
+        let report = verify(&world, Depth::Sizes, PerMille::default());
+        let marks = Vec::from_iter(report.backups.iter().map(|backup| backup.lost_segment.as_ref()));
+        assert_eq!(marks, [None, is_lost.then_some(&key), None], "{report:?}");
+        assert!(report.backups.iter().all(|backup| backup.bytes.is_ok()) && report.is_sound() != is_lost, "{report:?}");
+    }
+}
+
+#[test]
+fn a_backup_with_a_gap_in_its_log_is_not_sound() {
+    let world = world();
+    world.put_log(1, 2, 2, &[(7, 0, entries(46, 50))]);
+    record_backups(&world, &[30_000, 48_000]);
     let report = verify(&world, Depth::Bytes, PerMille::default());
     assert!(report.backups[0].bytes.is_ok() && !report.is_sound(), "{report:?}");
     assert!(report.backups[1].bytes.as_ref().is_err_and(|why| why.contains("gap after entry 40")), "{report:?}");

@@ -7,9 +7,9 @@ use super::{
     segments::{Rows, kept_after},
 };
 use crate::{
-    Entry,
+    Entry, Place,
     format::{
-        documents::{Backup, CheckpointDocument},
+        documents::{Backup, CheckpointDocument, ParentReference},
         layout::{LifeId, Name},
         log_object::{self, Footer, LogPlace},
         segment,
@@ -22,7 +22,7 @@ use crate::{
 use bytes::Bytes;
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
-use strata_base::{ShardId, rfc3339};
+use strata_base::{IncarnationId, ShardId, rfc3339};
 
 /// What walks have found, beside the damage that their reader notes.
 #[derive(Default)]
@@ -30,6 +30,8 @@ pub(super) struct Findings {
     pub(super) named: Names,
     pub(super) missing: BTreeSet<String>,
     pub(super) misdated: BTreeMap<String, String>,
+    /// The damaged and missing segments of each backup, by its incarnation and moment.
+    pub(super) lost_segments: BTreeMap<(IncarnationId, u64), Vec<Name>>,
     /// What earlier passes have named. Their bytes are not read again.
     pub(super) named_before: Names,
 }
@@ -41,6 +43,12 @@ impl Findings {
         let (known, new): (Vec<_>, Vec<_>) = expected.into_iter().partition(|object| self.named_before.contains(object.name));
         self.missing.extend(objects::check(source, Depth::Sizes, &known).await);
         self.missing.extend(objects::check(source, depth, &new).await);
+    }
+
+    /// Whether an object is missing, or among those that the client found damaged.
+    pub(super) fn is_lost(&self, damaged: &BTreeMap<(Place, String), String>, at: &ParentReference, name: Name) -> bool {
+        let key = at.path.key(name);
+        self.missing.contains(&key) || damaged.contains_key(&(at.place.clone(), key))
     }
 
     /// All that this pass and the earlier ones have named.
@@ -97,9 +105,15 @@ impl<'a> Walk<'a> {
         for life in lives {
             self.walk_log(life).await;
         }
-        let needed = std::mem::take(&mut self.rows).needed(newest.floor_ms());
+        let needed = self.rows.needed(newest.floor_ms());
         let segments = needed.into_iter().map(|row| Expected { name: row.name, size: row.size, crc32: None }).collect();
         self.check_new(segments).await;
+        let damaged = self.source.client.damaged();
+        for (backup_ms, name) in self.rows.of_backups() {
+            if self.findings.is_lost(&damaged, &self.source.at, name) {
+                self.findings.lost_segments.entry((incarnation, backup_ms)).or_default().push(name);
+            }
+        }
     }
 
     async fn check_new(&mut self, expected: Vec<Expected>) {

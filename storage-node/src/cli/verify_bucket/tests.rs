@@ -40,6 +40,7 @@ fn report() -> Report {
             incarnation: IncarnationId(1),
             time_ms: 1_700_000_000_000,
             bytes: Ok(900),
+            lost_segment: None,
         }],
         choice: Ok(IncarnationId(5)),
         damaged: BTreeMap::from([("shop/orders/a".into(), "its checksum is wrong".into())]),
@@ -110,4 +111,13 @@ fn a_quick_check_says_what_it_left_out_and_counts_no_objects() {
     let (text, value) = (as_text(&report(), &settings, true), as_json(&report(), &settings, true));
     assert!(text.contains("not checked: the entries in log objects, cold values") && !text.contains("60 objects"), "{text}");
     assert!(value["objects"].is_null() && value["notChecked"].is_string(), "{value}");
+}
+
+#[test]
+fn a_backup_with_a_lost_segment_is_marked() {
+    let (mut report, settings) = (report(), parsed(&FLAGS).expect("flags suffice"));
+    report.backups[0].lost_segment = Some("shop/orders/x".into());
+    let (text, mark) = (as_text(&report, &settings, false), "it lacks cold values: shop/orders/x is damaged or missing");
+    assert!(text.contains(&format!("900 bytes, but {mark}")), "{text}");
+    assert_eq!(as_json(&report, &settings, false)["backups"][0]["error"], json!(mark));
 }
