@@ -9,7 +9,7 @@ use kube::{
 use std::time::Duration;
 use strata_base::Hlc;
 use strata_crds::{ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVScheduledBackup, RecoveryStatus, time_of_millis};
-use strata_node_api::{CheckpointReport, ComparisonReport, ComparisonState, OrderKind, RecordedBackup, ShardOrigin};
+use strata_node_api::{CheckpointReport, ComparisonReport, ComparisonState, OrderKind, RecordedBackup, ShardArchive, ShardOrigin};
 use strata_operator::{
     controllers::{
         backup,
@@ -33,6 +33,11 @@ fn pass(millis: u64, object: &mut KVBackup, seen: &Observation) -> usize {
 
 /// A backup of two shards at `millis`, whose replicas have answered the orders for digests with `state`.
 fn backup_after(state: &ComparisonState, millis: u64) -> (JobPhase, usize, Option<Time>) {
+    backup_archived_to(12, state, millis)
+}
+
+/// Likewise, where the bucket has each log up to `archived`. The digests are of entry 12.
+fn backup_archived_to(archived: u64, state: &ComparisonState, millis: u64) -> (JobPhase, usize, Option<Time>) {
     let mut seen = serving();
     seen.cluster.status.get_or_insert_default().recovery =
         Some(RecoveryStatus { latest: Some(time_of_millis(9_000)), ..RecoveryStatus::default() });
@@ -47,6 +52,7 @@ fn backup_after(state: &ComparisonState, millis: u64) -> (JobPhase, usize, Optio
     for held in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
         let (hlc, state) = (Hlc::from_millis(7_600), state.clone());
         held.comparison = Some(ComparisonReport { comparison: 7, index: 12, term: 6, hlc, keys: 1, expires: 0, state });
+        held.archive = Some(ShardArchive { archived, recovery_latest_millis: 9_000, lag_millis: 0, bytes_at_risk: 0, gaps: Vec::new() });
     }
     assert_eq!(pass(millis, &mut object, &seen), 0);
     if let Some(time) = object.status.as_ref().and_then(|status| status.time.clone()) {
@@ -62,6 +68,7 @@ fn backup_after(state: &ComparisonState, millis: u64) -> (JobPhase, usize, Optio
 fn a_backup_reaches_past_its_digests() {
     let done = ComparisonState::Done { records: 1, digest: "ab".to_owned() };
     assert_eq!(backup_after(&done, 9_000), (JobPhase::Complete, 2, Some(time_of_millis(8_000))));
+    assert_eq!(backup_archived_to(11, &done, 9_000), (JobPhase::Running, 0, None));
 }
 
 #[test]

@@ -51,7 +51,11 @@ pub(super) fn collect(
             .filter_map(|(pod, report)| Some((pod, report.store, report.shards.iter().find(|held| held.shard == shard)?)))
             .collect();
         if let Some(digest) = replicas.iter().find_map(|(_, _, held)| digest_of(held, comparison)) {
-            status.digests.push(digest);
+            // The entry is no write, so the wait for the backup's time does not cover it.
+            let mut archives = replicas.iter().filter_map(|(_, _, held)| held.archive.as_ref());
+            let is_archived = archives.any(|archive| archive.archived >= digest.index.unsigned_abs());
+            waits |= !is_archived;
+            status.digests.extend(is_archived.then_some(digest));
             continue;
         }
         let is_running = replicas.iter().any(|(_, _, held)| is_digesting(held));
