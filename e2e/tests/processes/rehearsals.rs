@@ -73,6 +73,8 @@ fn a_rehearsal_passes_a_sound_backup_and_names_what_is_wrong() -> Result<(), Fai
         check(cluster, &[], 0, "compared 0 of 4 shards").await?;
         let wrong = format!("{}{}", &digests[0][..digests[0].len() - 64], "0".repeat(64));
         check(cluster, &[wrong], 1, "differs at entry").await?;
+        let late = digests[0].replacen(':', ":999999", 1);
+        check(cluster, &[late], 1, "before entry 999999").await?;
 
         let (keys, unreferenced) = (store.keys(&cluster.archive().path)?, cluster.verify_bucket().await?.unreferenced);
         let plan = cluster.plan_restore(Target::Named("nightly".to_owned())).await.map_err(Failure::of("read the bucket"))?;

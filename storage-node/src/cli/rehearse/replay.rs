@@ -57,17 +57,19 @@ impl Replay {
     }
 
     /// Returns whether the shard was compared. Without a digest, the scan still shows that every record can be read.
-    ///
-    /// A backup may end before the comparison entry, which is no write. It must still hold every write before that entry.
     pub(super) fn compare_once(&mut self) -> Result<bool, Failure> {
         if let Some(is_equal) = self.is_equal {
             return Ok(is_equal);
+        }
+        let end = self.applied.index;
+        if let Some(LiveDigest { shard, index, .. }) = self.digest.as_ref().filter(|digest| digest.index > end) {
+            return Err(Failure::Unsound(format!("the log of shard {shard} ends at entry {end}, before entry {index} of its digest")));
         }
         let found = TabletDigest::of(&*self.tablet.snapshot());
         let found = found.map_err(|error| Failure::Unsound(format!("cannot read a restored shard: {error}")))?.to_string();
         let is_equal = match &self.digest {
             Some(digest) if digest.sha256 == found => true,
-            Some(LiveDigest { shard, index, sha256 }) if self.applied.index <= *index => {
+            Some(LiveDigest { shard, index, sha256 }) if end == *index => {
                 return Err(Failure::Unsound(format!(
                     "shard {shard} differs at entry {index}: the cluster had the digest {sha256}, and the backup has {found}"
                 )));
@@ -108,7 +110,7 @@ mod tests {
     fn a_wrong_digest_fails_unless_the_checkpoint_is_past_its_entry() {
         let right = TabletDigest::of(&*MemoryTablet::default().snapshot()).expect("memory never fails").to_string();
         let indexes = [9, 10, 15, 20, 21];
-        assert_eq!(indexes.map(|index| check(index, &right)), [Some(true); 5]);
+        assert_eq!(indexes.map(|index| check(index, &right)), [Some(true), Some(true), Some(true), Some(true), None], "the log ends at 20");
         assert_eq!(indexes.map(|index| check(index, &"0".repeat(64))), [Some(false), None, None, None, None]);
     }
 }
