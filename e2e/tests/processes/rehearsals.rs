@@ -1,11 +1,12 @@
 //! `strata-node rehearse` against the backup of a real cluster with cold values.
 
 use crate::tiering::{freeze, options};
-use std::{fs, process::Command, time::Duration};
+use rustix::process::Signal;
+use std::{fs, net::TcpListener, process::Command, time::Duration};
 use strata_archive::restore::Target;
 use strata_e2e::{
     failure::Failure,
-    harness::{node_process::node_binary, process::ProcessCluster, wait},
+    harness::{child::Ward, node_process::node_binary, process::ProcessCluster, wait},
     scene::{Scene, play_archived},
     workload::client::Door,
 };
@@ -93,4 +94,29 @@ fn a_rehearsal_passes_a_sound_backup_and_names_what_is_wrong() -> Result<(), Fai
         }
         Ok(())
     })
+}
+
+#[tokio::test]
+async fn a_rehearsal_that_is_stopped_removes_its_folder() -> Result<(), Failure> {
+    // This store never answers.
+    let store = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let folder = tempfile::tempdir().expect("a folder");
+    let [scratch, key, log] = ["scratch", "key", "log"].map(|name| folder.path().join(name));
+    fs::create_dir(&scratch).and_then(|()| fs::write(&key, "key")).expect("they are written");
+    let line = format!(
+        "rehearse --backup b --bucket archive --path p --patience-seconds 600 --endpoint http://{0} --scratch {1} \
+         --access-key-id-file {2} --secret-access-key-file {2}",
+        store.local_addr().expect("an address"),
+        scratch.display(),
+        key.display()
+    );
+    let (left, said) = (|| fs::read_dir(&scratch).expect("it is there").count(), || fs::read_to_string(&log).unwrap_or_default());
+    for (signal, code) in [(Signal::TERM, 143), (Signal::INT, 130)] {
+        let mut ward = Ward::start(&node_binary()?, line.split_whitespace(), &log)?;
+        wait::until(DEADLINE, "the rehearsal has a folder", async || if left() == 1 { Ok(()) } else { Err(said()) }).await?;
+        ward.signal(signal)?;
+        let status = wait::until(DEADLINE, "the rehearsal ends", async || ward.ended().ok_or_else(said)).await?;
+        assert_eq!((status.code(), left()), (Some(code), 0), "{}", said());
+    }
+    Ok(())
 }

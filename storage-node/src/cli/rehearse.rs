@@ -6,7 +6,7 @@
 //!
 //! The planner, the fetch machine and the replay are those of a node's restore. The object store refuses writes unsent.
 //!
-//! Exit codes: 0 passed, 1 failed, 2 no verdict.
+//! Exit codes: 0 passed, 1 failed, 2 no verdict, 130 after SIGINT, 143 after SIGTERM.
 
 mod replay;
 mod segments;
@@ -21,7 +21,6 @@ use crate::{
     },
 };
 use clap::Args;
-use crossbeam_channel::RecvTimeoutError;
 use replay::LiveDigest;
 use std::{
     fmt::Display,
@@ -35,9 +34,16 @@ use strata_archive::{
     restore::{Options, Plan, PlanError, Target},
     store::{ErrorClass, ObjectError},
 };
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::oneshot,
+};
 
 /// The pause before a request is repeated.
 const RETRY: Duration = Duration::from_secs(1);
+
+/// Maximum number of attempts to remove the scratch folder. Unfinished work adds files until their folder is gone.
+const REMOVALS_MAX: usize = 16;
 
 /// Which backup to rehearse, and where.
 #[derive(Args, Clone)]
@@ -71,6 +77,8 @@ enum Failure {
     Unsound(String),
     /// Something else went wrong, which says nothing about the backup.
     NoVerdict(String),
+    /// The signal of this number ended it.
+    Stopped(i32),
 }
 
 impl From<ObjectError> for Failure {
@@ -98,13 +106,16 @@ impl Failure {
     }
 }
 
-/// Rehearses, prints the verdict, and returns the exit code. After the deadline a thread may still be inside RocksDB.
+/// Rehearses, prints the verdict, and returns the exit code. After the deadline or a signal, a thread may still be inside RocksDB.
 pub fn run(arguments: &Arguments, variables: impl Iterator<Item = (String, String)>) -> i32 {
     let settings = arguments.bucket.settings(variables).map_err(Failure::local);
-    let (code, verdict) = match settings.and_then(|settings| within_deadline(arguments, settings)) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::local);
+    let (code, verdict) = match settings.and_then(|settings| runtime?.block_on(in_scratch(arguments, settings))) {
         Ok(summary) => (0, format!("passed: {summary}")),
         Err(Failure::Unsound(why)) => (1, format!("failed: {why}")),
         Err(Failure::NoVerdict(why)) => (2, format!("no verdict: {why}")),
+        // A Job takes 1 and 2 as final, but must replace a pod that was evicted.
+        Err(Failure::Stopped(number)) => (128 + number, format!("no verdict: stopped by signal {number}")),
     };
     // Whoever closed the output reads the exit code.
     let _ = writeln!(std::io::stdout(), "{verdict}");
@@ -114,26 +125,44 @@ pub fn run(arguments: &Arguments, variables: impl Iterator<Item = (String, Strin
     code
 }
 
-/// The work has its own thread, since a scan of a tablet cannot be interrupted.
-fn within_deadline(arguments: &Arguments, settings: config::Archive) -> Result<String, Failure> {
+/// Removes its folder however the rehearsal ends.
+async fn in_scratch(arguments: &Arguments, settings: config::Archive) -> Result<String, Failure> {
+    // Signals are caught before there is anything to remove.
+    let mut terminate = signal(SignalKind::terminate()).map_err(Failure::local)?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::local)?;
     let folder = arguments.scratch.join(format!("rehearsal-{}-{}", SystemClock::start().wall_ms(), std::process::id()));
     fs::create_dir(&folder).map_err(|error| Failure::NoVerdict(format!("cannot create {}: {error}; check --scratch", folder.display())))?;
-    let (sender, receiver) = crossbeam_channel::bounded(1);
-    let (seconds, arguments, scratch) = (arguments.deadline_seconds, arguments.clone(), folder.clone());
+    let outcome = tokio::select! {
+        biased;
+        outcome = within_deadline(arguments.clone(), settings, folder.clone()) => outcome,
+        _ = terminate.recv() => Err(Failure::Stopped(SignalKind::terminate().as_raw_value())),
+        _ = interrupt.recv() => Err(Failure::Stopped(SignalKind::interrupt().as_raw_value())),
+    };
+    let mut removed = fs::remove_dir_all(&folder);
+    for _ in 1..REMOVALS_MAX {
+        removed = removed.or_else(|_| fs::remove_dir_all(&folder));
+    }
+    if let Err(error) = removed {
+        tell(&format!("cannot remove {}: {error}", folder.display()));
+    }
+    outcome
+}
+
+/// The work has its own thread, since a scan of a tablet cannot be interrupted.
+async fn within_deadline(arguments: Arguments, settings: config::Archive, scratch: PathBuf) -> Result<String, Failure> {
+    let (sender, receiver) = oneshot::channel::<Result<String, Failure>>();
+    let seconds = arguments.deadline_seconds;
     let work = move || {
         // Requests go on in the runtime's workers while this thread waits for the disk.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().map_err(Failure::local);
         let _ = sender.send(runtime.and_then(|runtime| runtime.block_on(rehearse(&arguments, &settings, &scratch))));
     };
     std::thread::Builder::new().name("rehearsal".to_owned()).spawn(work).map_err(Failure::local)?;
-    let outcome = receiver.recv_timeout(Duration::from_secs(seconds));
-    if let Err(error) = fs::remove_dir_all(&folder) {
-        tell(&format!("cannot remove {}: {error}", folder.display()));
+    match tokio::time::timeout(Duration::from_secs(seconds), receiver).await {
+        Ok(Ok(outcome)) => outcome,
+        Ok(Err(_)) => Err(Failure::local("the rehearsal panicked")),
+        Err(_) => Err(Failure::NoVerdict(format!("not finished within the deadline of {seconds} s"))),
     }
-    outcome.map_err(|error| match error {
-        RecvTimeoutError::Timeout => Failure::NoVerdict(format!("not finished within the deadline of {seconds} s")),
-        RecvTimeoutError::Disconnected => Failure::local("the rehearsal panicked"),
-    })?
 }
 
 async fn rehearse(arguments: &Arguments, settings: &config::Archive, scratch: &Path) -> Result<String, Failure> {
