@@ -21,6 +21,8 @@ pub struct Wish {
     pub role: Role,
     /// The archive.
     pub archive: ArchivePlace,
+    /// Whether a new copy may stop short of its moment, at a gap or at the end of the archive.
+    pub restores_to_latest: bool,
 }
 
 /// What the data folder holds.
@@ -204,20 +206,23 @@ fn check(wish: &Wish, plan: &PlannedRestore) -> Result<(), String> {
     plan.feature_level.check().map_err(|error| format!("cannot restore {path}: {error}"))?;
     plan.tables.iter().try_for_each(|table| plan.slots_of(table.table).map(drop))?;
     let Role::Scratch(moment) = &wish.role else { return Ok(()) };
+    let accept = "add --restore-to-latest to copy as much as there is";
     if let Moment::Time(wanted_ms) = *moment {
         let (wanted, end) = (rfc3339(wanted_ms), rfc3339(plan.end.millis()));
-        if plan.end.millis() < wanted_ms {
-            return Err(format!("the archive {path} ends at {end}, before {wanted}: choose an earlier time, or leave --at out"));
+        if plan.end.millis() < wanted_ms && !wish.restores_to_latest {
+            return Err(format!("the archive {path} ends at {end}, before {wanted}: choose an earlier time, or {accept}"));
         }
         // The state before the first write is a true one, but whoever asks for it has mistyped a date.
         if plan.last_write.millis() == 0 {
             return Err(format!("the archive {path} has no write before {wanted}: choose a later time, or leave --at out"));
         }
     }
-    match plan.shards.iter().find(|shard| shard.gap.is_some()).filter(|_| *moment != Moment::Latest) {
+    match plan.shards.iter().find(|shard| shard.gap.is_some()).filter(|_| *moment != Moment::Latest && !wish.restores_to_latest) {
         Some(torn) => {
             let (shard, after) = (torn.shard, rfc3339(torn.cut.hlc.millis()));
-            Err(format!("the log of shard {shard} in {path} has a gap after {after}, so{moment} would lack writes: choose another moment"))
+            Err(format!(
+                "the log of shard {shard} in {path} has a gap after {after}, so{moment} may lack writes: choose another moment, or {accept}"
+            ))
         }
         None => Ok(()),
     }

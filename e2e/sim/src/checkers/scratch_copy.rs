@@ -85,7 +85,7 @@ pub(crate) fn check(cx: &mut Context, cluster: &Cluster, replicas: &ReplicaCheck
 /// The founding of an empty folder, or why a standalone node refuses it. None for a moment outside of the archive, or in a gap.
 fn found(source: &MemoryObjects, moment: &Moment, now_ms: u64) -> Result<Option<Founding>, String> {
     let archive = ArchivePlace { store: place().store, bucket: place().bucket, path: layout().path().to_owned() };
-    let wish = Wish { role: Role::Scratch(moment.clone()), archive };
+    let wish = Wish { role: Role::Scratch(moment.clone()), archive, restores_to_latest: false };
     let planner = finished_planner(source, now_ms, wish.role.target());
     let (plan, survey) = planner.finished().zip(planner.survey()).ok_or("the planner has no result")?;
     let finding = Finding { plan: plan.clone().map(|plan| PlannedRestore::of(plan, survey)), owner: survey.owner.clone() };

@@ -354,6 +354,8 @@ fn an_old_backup_outlasts_the_first_kept_log_object_of_a_later_process() {
     (0..=9).for_each(|seq| cluster.replace(Name::Log(INCARNATION, LifeId(214), seq), None));
     let plan = cluster.world.plan(Target::Named("night-9".into()), Options::default()).0.expect("nothing dates the loss");
     assert!(plan.shards.iter().all(|shard| shard.gap.is_some()), "it needs {needed:?}");
+    let again = cluster.world.plan(plan.cuts(), Options::default()).0.expect("a standalone node plans these cuts without an outline");
+    assert_eq!(again.origins(), plan.origins());
 }
 
 #[test]

@@ -16,7 +16,11 @@ const NOW_MS: u64 = 9_000;
 const PATH: &str = "shop/orders";
 
 pub(crate) fn wish(role: Role) -> Wish {
-    Wish { role, archive: ArchivePlace { store: "http://store".into(), bucket: "bucket".into(), path: PATH.into() } }
+    Wish {
+        role,
+        archive: ArchivePlace { store: "http://store".into(), bucket: "bucket".into(), path: PATH.into() },
+        restores_to_latest: false,
+    }
 }
 
 fn owned_by(uid: &str) -> Option<Owner> {
@@ -104,14 +108,26 @@ fn nothing_is_founded_on_what_belongs_to_others_or_cannot_be_read() {
     refused(copy(Moment::Time(5_001)), &empty, &archive(""), "ends at 1970-01-01T00:00:05.000Z");
     refused(copy(Moment::Time(500)), &empty, &changed(archive(""), |plan| plan.last_write = Hlc::ZERO), "no write before");
     let torn = changed(archive(""), |plan| plan.shards[1].gap = Some((40, 50)));
-    refused(copy(Moment::Backup("night".into())), &empty, &torn, "so --backup night would lack writes");
+    refused(copy(Moment::Backup("night".into())), &empty, &torn, "so --backup night may lack writes");
     found(Role::Scratch(Moment::Latest), &empty, &torn);
+}
+
+#[test]
+fn a_copy_stops_short_of_its_moment_only_on_request() {
+    let (empty, torn) = (Folder::default(), changed(archive(""), |plan| plan.shards[1].gap = Some((40, 42))));
+    let accepting = |moment| Wish { restores_to_latest: true, ..wish(Role::Scratch(moment)) };
+    for moment in [Moment::Backup("night".into()), Moment::Time(2_000), Moment::Time(5_001)] {
+        refused(Some(wish(Role::Scratch(moment.clone()))), &empty, &torn, "add --restore-to-latest");
+        let decision = decide(Some(&accepting(moment)), &empty, Some(&torn), NOW_MS);
+        assert!(matches!(decision, Ok(Decision::Found(Beginning::Restored { .. }))), "{decision:?}");
+    }
+    refused(Some(accepting(Moment::Time(500))), &empty, &changed(torn, |plan| plan.last_write = Hlc::ZERO), "no write before");
 }
 
 #[test]
 fn a_folder_keeps_its_role_and_its_archive() {
     let at = |role: &Role, store: &str, path: &str| {
-        Some(Wish { role: role.clone(), archive: ArchivePlace { store: store.into(), bucket: "bucket".into(), path: path.into() } })
+        Some(Wish { archive: ArchivePlace { store: store.into(), bucket: "bucket".into(), path: path.into() }, ..wish(role.clone()) })
     };
     let (copy, own) = (Role::Scratch(Moment::Time(2_000)), Role::Archived);
     let wishes = [

@@ -90,6 +90,9 @@ pub struct Arguments {
     /// Copy the backup of this name
     #[arg(long, value_name = "NAME", help_heading = BUCKET)]
     backup: Option<String>,
+    /// If a gap or the end of the archive keeps a shard from reaching --at or --backup, copy as much as there is
+    #[arg(long, help_heading = BUCKET)]
+    restore_to_latest: bool,
     /// Table of the copy that clients see, unless their user is bound to another one [default: default]
     #[arg(long, value_name = "NAME", help_heading = BUCKET)]
     pub(super) table: Option<String>,
@@ -135,6 +138,9 @@ impl Arguments {
         if !is_copy && (self.at.is_some() || self.backup.is_some() || self.table.is_some()) {
             return Err("--at, --backup and --table are for a scratch copy: name its source with --from, in place of --path".into());
         }
+        if self.restore_to_latest && self.at.is_none() && self.backup.is_none() {
+            return Err("--restore-to-latest is for a copy with --at or --backup: leave it out for the latest state".into());
+        }
         if !is_archived && (self.retention.is_some() || self.serve_unarchived) {
             return Err("--retention and --serve-unarchived are for a node that archives: add --path".into());
         }
@@ -156,7 +162,7 @@ impl Arguments {
         let config::Archive { endpoint, bucket, path, .. } = config.archive.clone()?;
         let moment = self.at.map(Moment::Time).or(self.backup.clone().map(Moment::Backup)).unwrap_or(Moment::Latest);
         let role = if self.from.is_some() { Role::Scratch(moment) } else { Role::Archived };
-        Some(Wish { role, archive: ArchivePlace { store: endpoint, bucket, path } })
+        Some(Wish { role, archive: ArchivePlace { store: endpoint, bucket, path }, restores_to_latest: self.restore_to_latest })
     }
 
     /// Refuses a flag that would do nothing at the folder's level.
@@ -246,9 +252,11 @@ mod tests {
             ("--from p --at 1970-01-01T01:00:02.5+01:00", Role::Scratch(Moment::Time(2_500))),
             ("--from p --backup night", Role::Scratch(Moment::Backup("night".into()))),
         ] {
-            assert_eq!(wish_of(&format!("{STORE} {flags}")), Ok(Some(Wish { role, archive: archive.clone() })));
+            assert_eq!(wish_of(&format!("{STORE} {flags}")), Ok(Some(Wish { role, archive: archive.clone(), restores_to_latest: false })));
         }
         assert_eq!(wish_of(""), Ok(None));
+        let accepting = wish_of(&format!("{STORE} --from p --backup night --restore-to-latest"));
+        assert!(matches!(accepting, Ok(Some(Wish { restores_to_latest: true, .. }))), "{accepting:?}");
     }
 
     #[test]
@@ -270,6 +278,7 @@ mod tests {
             (format!("{STORE} --path p --from p"), "cannot be used with"),
             (format!("{STORE} --path p --backup night"), "--from"),
             (format!("{STORE} --from p --backup night --at 2026-03-01T12:00:00Z"), "cannot be used with"),
+            (format!("{STORE} --from p --restore-to-latest"), "--at or --backup"),
             (format!("{STORE} --from p --at yesterday"), "such as 2026"),
             (format!("{STORE} --path p --retention 23h"), "at least 24h"),
             ("--retention 7d".to_owned(), "add --path"),
