@@ -8,10 +8,13 @@ use crate::{
         log_object::Footer,
         log_ranges::LogRanges,
     },
-    limits::{BACKUP_LOG_GAP_MAX, BACKUP_RANGES_MAX, CLOCK_ERROR_MS},
+    limits::{BACKUP_LOG_GAP_MAX, BACKUP_MARGIN_MS, BACKUP_RANGES_MAX, CLOCK_ERROR_MS},
     read::survey::Source,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
@@ -27,6 +30,13 @@ pub(super) struct HeldLog {
     objects: BTreeMap<usize, LogRanges>,
     /// How many ranges these are together.
     ranges: usize,
+    /// The time of the last entry that was noted of a shard in a life.
+    noted_ms: BTreeMap<(LifeId, ShardId), u64>,
+    /// The objects with next entries from after a backup was recorded, by its place. Only a backup with a loss holds them: others would gain
+    /// nothing but more objects to lose.
+    late: BTreeMap<usize, BTreeSet<(LifeId, u64)>>,
+    /// The places of the backups that hold an unreadable object.
+    with_loss: BTreeSet<usize>,
 }
 
 /// A backup of one shard.
@@ -76,6 +86,10 @@ impl HeldLog {
 
     /// Notes an object for each backup that has entries in it, between its checkpoint and its moment.
     pub(super) async fn note(&mut self, source: &Source, backups: &[Backup], footer: &Footer) {
+        if planted(Mistake::BackupLogRemoved) {
+            return;
+        }
+        self.note_next_entries(backups, footer);
         let mut places = BTreeSet::new();
         for run in &footer.runs {
             let (Some(holders), first_ms) = (self.holders.get(&run.shard), run.first_hlc.millis()) else { continue };
@@ -84,12 +98,43 @@ impl HeldLog {
                 if (run.fork_epoch, run.last) <= (base.fork_epoch, base.index) {
                     break;
                 }
-                if first_ms <= backups[holder.place].time_ms && !planted(Mistake::BackupLogRemoved) {
+                if first_ms <= backups[holder.place].time_ms {
                     places.insert(holder.place);
                 }
             }
         }
         places.into_iter().for_each(|place| self.hold(place, footer.at.life, footer.at.seq));
+    }
+
+    /// Notes an object that has a shard's first entry after a backup. That entry shows a restore that no lost object held a write of the backup.
+    fn note_next_entries(&mut self, backups: &[Backup], footer: &Footer) {
+        let (life, seq) = (footer.at.life, footer.at.seq);
+        let place_at = |time_ms: u64| backups.partition_point(|backup| backup.time_ms < time_ms);
+        for run in &footer.runs {
+            let (first_ms, before_ms) = (run.first_hlc.millis(), self.noted_ms.insert((life, run.shard), run.last_hlc.millis()));
+            let passed = backups[..place_at(first_ms)].iter().enumerate().skip(place_at(before_ms.unwrap_or(0)));
+            for (place, backup) in passed.filter(|(_, backup)| backup.checkpoints.contains_key(&run.shard)) {
+                if first_ms <= backup.recorded_ms + CLOCK_ERROR_MS {
+                    self.hold(place, life, seq);
+                } else if first_ms <= backup.recorded_ms + BACKUP_MARGIN_MS {
+                    self.late.entry(place).or_default().insert((life, seq));
+                }
+                self.hold_late(place);
+            }
+        }
+    }
+
+    /// Holds unreadable objects, so that a restore goes on naming them unless each shard has its next entry.
+    pub(super) fn hold_lost(&mut self, place: usize, life: LifeId, seqs: Range<u64>) {
+        seqs.for_each(|seq| self.hold(place, life, seq));
+        self.with_loss.insert(place);
+        self.hold_late(place);
+    }
+
+    fn hold_late(&mut self, place: usize) {
+        if self.with_loss.contains(&place) {
+            self.late.remove(&place).into_iter().flatten().for_each(|(life, seq)| self.hold(place, life, seq));
+        }
     }
 
     /// The places of the backups that may have entries in an unreadable object, which was made between these times.
@@ -110,7 +155,7 @@ impl HeldLog {
     }
 
     /// Joins ranges as the document will, so that memory does not grow with the number of objects.
-    pub(super) fn hold(&mut self, place: usize, life: LifeId, seq: u64) {
+    fn hold(&mut self, place: usize, life: LifeId, seq: u64) {
         let held = self.objects.entry(place).or_default();
         let joined = held.at_or_before(life, seq).filter(|_| self.ranges >= BACKUP_RANGES_MAX);
         self.ranges -= held.ranges().len();

@@ -316,9 +316,8 @@ impl Reviewer {
             self.obstacles.note_lost(&key, effect, &format!("delete the backups up to {}", backups[*newest].name));
             return false;
         }
-        // A restore of these backups goes on naming the objects.
         for place in affected {
-            (from..next.at.seq).for_each(|seq| held.hold(place, next.at.life, seq));
+            held.hold_lost(place, next.at.life, from..next.at.seq);
         }
         true
     }

@@ -9,7 +9,7 @@ use crate::{
     read::survey::Survey,
     restore::{Heads, Options, PlanError, Planned, Target, plan},
     store::{ErrorClass, FaultyObjects, MemoryObjects, ObjectError, PerMille, Request, SimulatedObjects},
-    testing::{INCARNATION, Simulated, World, cut, entries, layout, place},
+    testing::{INCARNATION, Simulated, World, cut, entries, entry, layout, place},
 };
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -301,5 +301,39 @@ fn a_lost_log_object_that_is_passed_stays_in_the_backups_that_may_need_it() {
     let retention = Some(Retention { backups: [(0, 12_000), (1, 25_000), (2, 42_000)].map(backup).into(), ..Retention::default() });
     world.put(Name::Cluster(INCARNATION, 0), ClusterDocument { retention, ..newest(&world) }.encode());
     let held: Vec<_> = review(&world, 95_000, 1).backups.iter().map(|backup| backup.log[&life].clone()).collect();
-    assert_eq!(held, [[(10, 11)], [(20, 24)], [(40, 41)]]);
+    assert_eq!(held, [[(10, 11)], [(20, 25)], [(40, 41)]]);
+}
+
+/// Loses an object of the first shard near a backup of second 25, and trims to each floor.
+fn check_loss_near_backup(mut world: World, lost: u64, floors_ms: &[u64], is_spared: bool) {
+    world.bucket.tamper(&layout().key(Name::Log(INCARNATION, LifeId(1), lost)), |_| None);
+    let checkpoints = [(ShardId(1), 0), (ShardId(2), 0)].into();
+    let backup = Backup { name: "nightly".into(), time_ms: 25_000, recorded_ms: 35_000, checkpoints, ..Backup::default() };
+    let retention = Some(Retention { backups: vec![backup], ..Retention::default() });
+    world.put(Name::Cluster(INCARNATION, 0), ClusterDocument { retention, ..newest(&world) }.encode());
+    let origins = |world: &World| world.plan(Target::Named("nightly".into()), Options::default()).0.map(|plan| plan.origins());
+    let before = origins(&world);
+    assert_eq!(before.is_ok(), is_spared, "without object {lost}");
+    for floor_ms in floors_ms {
+        trim(&mut world, *floor_ms, 1);
+        assert_eq!(origins(&world), before, "without object {lost}, at floor {floor_ms}");
+    }
+}
+
+#[test]
+fn a_backup_that_a_lost_log_object_has_spared_outlasts_the_cleanup() {
+    for (lost, is_spared) in [(23, false), (25, false), (26, true), (30, true)] {
+        for floors_ms in [&[95_000][..], &[46_000, 95_000]] {
+            check_loss_near_backup(world(100, &[vec![20, 45, 90], vec![20, 45, 90]]), lost, floors_ms, is_spared);
+        }
+    }
+}
+
+#[test]
+fn a_spared_backup_outlasts_the_cleanup_though_a_shard_was_idle_until_it_was_recorded() {
+    let world = world(100, &[vec![20, 90], vec![20, 90]]);
+    for index in 26..40 {
+        world.put_log(1, 2, index - 1, &[(2, 0, vec![entry(index, 39_000 + index, "late")])]);
+    }
+    check_loss_near_backup(world, 30, &[95_000], true);
 }
