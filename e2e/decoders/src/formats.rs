@@ -123,10 +123,12 @@ pub const FORMATS: &[Format] = &[
             "storage-node/archive/testdata/format/v1/cluster_epoch.json",
             "storage-node/archive/testdata/format/v1/cluster_trimmed.json",
             "storage-node/archive/testdata/format/v1/cluster_backup_line.json",
+            "storage-node/archive/testdata/format/v1/cluster_backup_index.json",
         ],
         "clusters",
     ),
     format("records of backups", Bucket, &["storage-node/archive/testdata/format/v1/backup.json"], "backups"),
+    format("indexes of backups", Bucket, &["storage-node/archive/testdata/format/v1/backup_index.json"], "backups"),
     format("segment rows of checkpoints", Bucket, &["storage-node/testdata/format/v1/segment_rows.txt"], "segments"),
     format(
         "checkpoint documents",

@@ -135,8 +135,11 @@ pub const ENDS_OBJECTS_READ: u64 = 16;
 pub const REVIEWED_MAX: u64 = 5_000_000;
 
 /// How many checkpoints the backups of a cluster document name together: it is one Raft entry, and these take about 400 KB of it. A backup with an object
-/// of its own counts as about three. One beyond that is not recorded, and holds the floor back.
+/// of its own does not count. One beyond that is not recorded, and holds the floor back.
 pub const BACKUP_CHECKPOINTS_MAX: usize = 10_000;
+
+/// Maximum number of backups of an incarnation: hourly ones for a year fit. The leader's report lists them all, in up to 4 MB.
+pub const BACKUPS_MAX: usize = 10_000;
 
 /// How many needless log objects a backup keeps between two that it needs, so that few ranges name them.
 pub const BACKUP_LOG_GAP_MAX: u64 = 8;

@@ -21,6 +21,7 @@
 mod earlier;
 mod held;
 mod horizon;
+mod index;
 mod obstacles;
 mod records;
 mod review;
@@ -28,6 +29,7 @@ mod sweep;
 
 pub use earlier::{EarlierOrders, EarlierOutcome, EarlierSwept, EarlierTrim};
 pub use horizon::Horizon;
+pub use index::IndexRead;
 pub use review::{Review, Subject};
 pub use sweep::Sweep;
 

@@ -12,8 +12,8 @@ use strata_archive::{
     Cut, Entry, Place,
     format::{
         documents::{
-            AttachmentDocument, Backup, Beat, CheckpointDocument, ChildDocument, ClusterDocument, Document, FileDocument, Fork,
-            LifeDocument, MemberDocument, Origin, OwnedIncarnation, Owner, ParentReference, Retention, ShardDocument, TableDocument,
+            AttachmentDocument, Backup, BackupIndex, Beat, CheckpointDocument, ChildDocument, ClusterDocument, Document, FileDocument,
+            Fork, LifeDocument, MemberDocument, Origin, OwnedIncarnation, Owner, ParentReference, Retention, ShardDocument, TableDocument,
         },
         layout::{FileKind, Layout, LifeId, Name, ObjectId},
         log_object::{self, LogPlace, Run, RunSummary, TAIL_BYTES},
@@ -77,9 +77,10 @@ pub(super) const BACKUPS: Target = Target {
     sources: &[
         "storage-node/archive/src/format/documents.rs",
         "storage-node/archive/src/format/documents/backup.rs",
+        "storage-node/archive/src/format/documents/backup_index.rs",
         "storage-node/archive/src/retention/records.rs",
     ],
-    play: document::<Backup>,
+    play: |bytes| if BackupIndex::decode(bytes).is_ok() { document::<BackupIndex>(bytes) } else { document::<Backup>(bytes) },
     samples: || vec![("nightly", include_bytes!("../../../../storage-node/archive/testdata/format/v1/backup.json").to_vec())],
 };
 

@@ -14,6 +14,7 @@
 
 mod attachment;
 mod backup;
+mod backup_index;
 mod beat;
 mod checkpoint;
 mod child;
@@ -25,6 +26,7 @@ mod seal;
 
 pub use attachment::AttachmentDocument;
 pub use backup::{Backup, BackupRefusal};
+pub use backup_index::{BackupIndex, IndexReference};
 pub use beat::Beat;
 pub use checkpoint::{CheckpointDocument, FileDocument};
 pub use child::ChildDocument;

@@ -62,7 +62,7 @@ pub enum Name {
     Segment(IncarnationId, ShardId, u64, ObjectId),
     /// A copy of a shard's segment manifest.
     Manifest(IncarnationId, ShardId, u64),
-    /// The record of a backup.
+    /// The record of a backup, or an index of records.
     Backup(IncarnationId, ObjectId),
 }
 

@@ -233,7 +233,8 @@ impl Pass {
         (next.floor_ms, next.checkpoints, next.log) = (floor_ms, BTreeMap::new(), BTreeMap::new());
         if !next.is_expired() {
             let (place, layout, mut document) = (self.lineage.place.clone(), self.lineage.layout.clone(), newest.clone());
-            document.retention.get_or_insert_default().backups.clear();
+            let reviewed = document.retention.get_or_insert_default();
+            (reviewed.backups, reviewed.backup_index) = (Vec::new(), None);
             let (kept, met) = review(self.source(id), Subject { place, layout, document, floor_ms, pinned: BTreeMap::new() }).await;
             (next.checkpoints, next.log) = (kept.checkpoints, kept.log);
             obstacles.extend(met);

@@ -1,6 +1,6 @@
 //! Which moments can be restored: all that the leader of a shard must know to remove segments.
 
-use crate::format::documents::ClusterDocument;
+use crate::format::documents::{Backup, ClusterDocument};
 use strata_base::{
     Hlc,
     planted::{Mistake, planted},
@@ -11,7 +11,7 @@ use strata_base::{
 pub struct Horizon {
     /// Every moment from this one on, in milliseconds since the Unix epoch.
     pub floor_ms: u64,
-    /// The moments of backups before it.
+    /// The moments of backups before it. Zero stands for unknown ones.
     pub backups_ms: Vec<u64>,
 }
 
@@ -19,7 +19,8 @@ impl Horizon {
     /// By a document that was agreed and reads back.
     pub fn of(document: &ClusterDocument) -> Horizon {
         let floor_ms = document.floor_ms();
-        let moments = document.backups().iter().map(|backup| backup.time_ms);
+        let unknown = document.retention.iter().filter(|kept| !kept.is_expanded()).map(|_| Backup::UNKNOWN_MS);
+        let moments = unknown.chain(document.backups().iter().map(|backup| backup.time_ms));
         Horizon { floor_ms, backups_ms: moments.filter(|time_ms| *time_ms < floor_ms).collect() }
     }
 
@@ -33,6 +34,6 @@ impl Horizon {
         // Later rounds of a freeze add ticks to `attached`, which may carry into the next millisecond.
         let in_use = attached.millis().saturating_sub(1)..=detached.millis();
         let is_in_backup = self.backups_ms.iter().any(|time_ms| in_use.contains(time_ms)) && !planted(Mistake::BackupSegmentsRemoved);
-        detached == Hlc::ZERO || detached.millis() >= self.floor_ms || is_in_backup
+        detached == Hlc::ZERO || detached.millis() >= self.floor_ms || is_in_backup || self.backups_ms.contains(&Backup::UNKNOWN_MS)
     }
 }

@@ -6,6 +6,10 @@ use std::collections::BTreeSet;
 /// The maximum number of sentences of one review or sweep. They end up in a status.
 const OBSTACLES_MAX: usize = 4;
 
+/// The remedy for a lost index of backups. The date releases only its placeholder.
+const GIVE_UP_INDEX: &str =
+    "keep only the backups that verify-bucket lists: annotate the KVCluster with strata.dev/release-backups-before=1970-01-02T00:00:00Z";
+
 /// Clones share the sentences. Which ones are kept does not depend on the order of the store's answers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Obstacles(Progress<BTreeSet<String>>);
@@ -30,7 +34,8 @@ impl Obstacles {
         let mut last = None;
         for backup in backups {
             let Some(key) = backup.unread().map(|object| source.record_key(object)) else { continue };
-            self.note_lost(&key, "no checkpoint and no log is deleted", &format!("delete the backup {}", backup.name));
+            let remedy = if backup.is_placeholder() { GIVE_UP_INDEX.to_owned() } else { format!("delete the backup {}", backup.name) };
+            self.note_lost(&key, "no checkpoint and no log is deleted", &remedy);
             last = Some(key);
         }
         last

@@ -49,10 +49,12 @@ fn check_a_thousand_backups(shards: u64) {
         document.retention.get_or_insert_default().record(&backup).expect("there is room");
         if number % 10 == 9 {
             let review = Review::moving_backups(place(), layout(), &document);
-            assert_eq!(agree(&world, &mut document, review), 20);
+            assert_eq!(agree(&world, &mut document, review), if number % 70 == 69 { 22 } else { 20 });
         }
     }
-    assert!(document.encode().len() - empty.len() < 120_000);
+    let stored =
+        |document: &ClusterDocument| ClusterDocument { retention: document.retention.clone().map(Retention::stored), ..document.clone() };
+    assert!(stored(&document).encode().len() - empty.len() < 3_000);
 
     // The floor passes the last two backups, and one of them is released.
     document.retention.get_or_insert_default().checkpoints = all(BACKUPS - 2);
@@ -67,9 +69,9 @@ fn check_a_thousand_backups(shards: u64) {
     let mut sweep = Sweep::new(place(), layout(), INCARNATION, kept);
     let requests = serve(&world, |event| sweep.step(0, event));
     assert!(requests < BACKUPS + 16 * shards, "{requests} requests of the sweep");
-    assert_eq!(sweep.finished(), Some(2 * shards + 3 + 2), "a document and a file of each shard, three log objects, and two records");
+    assert_eq!(sweep.finished(), Some(2 * shards + 3 + 2 + 13), "a document and a file of each shard, log objects, records, indexes");
 
-    world.put(Name::Cluster(INCARNATION, 0), document.encode());
+    world.put(Name::Cluster(INCARNATION, 1), ClusterDocument { number: 1, ..stored(&document) }.encode());
     let (plan, requests) = world.plan(Target::Named(name(BACKUPS - 2)), Options::default());
     assert_eq!(Vec::from_iter(plan.expect("it is kept").shards.iter().map(|shard| shard.cut.index)), vec![9_981; shards as usize]);
     assert!((requests as u64) < shards + 100, "{requests} requests of the plan");

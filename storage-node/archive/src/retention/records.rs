@@ -28,13 +28,27 @@ impl Source {
         self.key(Name::Backup(self.at.incarnation, object))
     }
 
-    async fn record(&self, object: ObjectId) -> Option<Backup> {
-        let decode = move |response: Response| {
+    pub(super) async fn record(&self, object: ObjectId) -> Option<Backup> {
+        self.read_hashed(object).await
+    }
+
+    /// A record or an index; none if the object is unreadable, or of the other kind.
+    pub(super) async fn read_hashed<D: Document>(&self, object: ObjectId) -> Option<D> {
+        let check = move |response: Response| {
             let bytes = response.into_bytes();
-            let record = Backup::decode(&bytes).map_err(|error| error.to_string())?;
-            if id_of(&bytes, object.tag()) == object { Ok(record) } else { Err("it is the document of another name".to_owned()) }
+            if id_of(&bytes, object.tag()) == object { Ok(bytes) } else { Err("its bytes do not match the hash in its name".to_owned()) }
         };
-        self.client.read(&self.at.place, Request::get(self.record_key(object)), decode).await.whole()
+        D::decode(&self.client.read(&self.at.place, Request::get(self.record_key(object)), check).await.whole()?).ok()
+    }
+
+    pub(super) async fn listed_records(&self) -> BTreeSet<ObjectId> {
+        let mut pages = self.client.pages(&self.at.place, self.at.path.backup_prefix(self.at.incarnation), None);
+        let mut listed = BTreeSet::new();
+        while let Some(page) = pages.next().await {
+            let names = page.iter().filter_map(|object| self.at.path.parse(&object.key).ok());
+            listed.extend(names.filter_map(|name| if let Name::Backup(_, object) = name { Some(object) } else { None }));
+        }
+        listed
     }
 
     /// Completes the backups that are [unread](Backup::unread). Those whose objects are missing or damaged stay so.
@@ -54,14 +68,10 @@ impl Source {
     /// Points backups to the records that a lost cluster document gave them, where its sweep has deleted the earlier ones.
     pub(crate) async fn find_replaced_records(&self, backups: &mut [Backup]) {
         let named: BTreeSet<ObjectId> = backups.iter().filter_map(|backup| backup.object).collect();
-        let (mut pages, mut listed) =
-            (self.client.pages(&self.at.place, self.at.path.backup_prefix(self.at.incarnation), None), BTreeSet::new());
-        while !named.is_empty()
-            && let Some(page) = pages.next().await
-        {
-            let names = page.iter().filter_map(|object| self.at.path.parse(&object.key).ok());
-            listed.extend(names.filter_map(|name| if let Name::Backup(_, object) = name { Some(object) } else { None }));
+        if named.is_empty() {
+            return;
         }
+        let listed = self.listed_records().await;
         let mut unnamed = Vec::from_iter(listed.difference(&named).copied());
         unnamed.sort_by_key(|object| Reverse(object.tag()));
         let records = join_all(unnamed.iter().map(|object| self.record(*object))).await;
@@ -83,16 +93,20 @@ impl Source {
     }
 
     async fn write_record(&self, backup: &mut Backup, floor_ms: u64) {
-        let bytes = backup.encode();
+        *backup = backup.moved_to(self.write_hashed(&*backup, floor_ms).await);
+    }
+
+    /// Writes a record or an index until it reads back.
+    pub(super) async fn write_hashed<D: Document>(&self, document: &D, floor_ms: u64) -> ObjectId {
+        let bytes = document.encode();
         let object = id_of(&bytes, floor_ms);
         loop {
             self.client.ask(&self.at.place, Request::put(self.record_key(object), bytes.clone())).await;
-            if self.record(object).await.is_some() {
-                break;
+            if self.read_hashed::<D>(object).await.is_some() {
+                return object;
             }
             self.client.wait_until(self.client.now_ms() + REWRITE_MS).await;
         }
-        *backup = backup.moved_to(object);
     }
 }
 

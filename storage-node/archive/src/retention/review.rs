@@ -59,14 +59,17 @@ impl Review {
         Review { task, obstacles }
     }
 
-    /// Trims nothing, and only moves the whole records of a document to [objects of their own](ClusterDocument::has_backups_to_move). Like that
+    /// Trims nothing, and only moves the records and lines of a document to [objects of their own](ClusterDocument::has_backups_to_move). Like that
     /// of any review, its result may be agreed only while the floor is that of the document.
     pub fn moving_backups(place: Place, layout: Layout, document: &ClusterDocument) -> Review {
         let at = ParentReference { place, path: layout, incarnation: document.incarnation };
         let mut kept = document.retention.clone().unwrap_or_default();
         let task = Task::new(|client| async move {
+            let (source, floor_ms) = (Source::new(&client, at), kept.floor_ms);
+            source.read_index(&mut kept).await;
             let whole = kept.backups.iter_mut().filter(|backup| backup.is_movable()).collect();
-            Source::new(&client, at).write_records(whole, kept.floor_ms).await;
+            source.write_records(whole, floor_ms).await;
+            source.renew_index(&mut kept, floor_ms).await;
             (kept, None)
         });
         Review { task, obstacles: Obstacles::default() }
@@ -142,7 +145,9 @@ impl Reviewer {
             self.obstacles.note(format!("{key} is missing or damaged, so the replaced tables that it describes stay: put it back"));
         }
         // What cannot be read today stays as it was agreed before.
-        let mut kept = Retention { floor_ms: self.subject.floor_ms, ..self.subject.document.retention.clone().unwrap_or_default() };
+        let mut kept = self.subject.document.retention.clone().unwrap_or_default();
+        self.source.read_index(&mut kept).await;
+        kept.floor_ms = self.subject.floor_ms;
         self.source.read_records(&mut kept.backups).await;
         let before = kept.backups.clone();
         if self.obstacles.note_unread(&self.source, &before).is_none() && unknown.is_none_or(|ended| ended.until_ms <= kept.floor_ms) {
@@ -157,6 +162,7 @@ impl Reviewer {
             }
         }
         self.source.write_records(changed, self.subject.document.floor_ms()).await;
+        self.source.renew_index(&mut kept, self.subject.document.floor_ms()).await;
         (kept, Some(self.subject.document))
     }
 

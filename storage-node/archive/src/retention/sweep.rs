@@ -142,7 +142,8 @@ impl Sweeper {
 
     async fn run(mut self, mut kept: Retention, swept: Progress<Retention>) -> Result<(), ObjectError> {
         let ParentReference { path, incarnation, .. } = self.source.at.clone();
-        if !kept.checkpoints.is_empty() || !kept.log.is_empty() {
+        self.source.read_index(&mut kept).await;
+        if kept.hides_backups() || !kept.checkpoints.is_empty() || !kept.log.is_empty() {
             self.source.read_records(&mut kept.backups).await;
             if let Some(key) = self.obstacles.note_unread(&self.source, &kept.backups) {
                 return Err(ObjectError::damaged(&key, "the record of a backup cannot be read"));
@@ -187,7 +188,7 @@ impl Sweeper {
     /// Removes the records of backups that were written under a floor before `floor_ms`, and that are not kept.
     pub(super) async fn sweep_records(&self, kept: &Retention, floor_ms: u64) {
         let ParentReference { path, incarnation, .. } = &self.source.at;
-        let records: BTreeSet<ObjectId> = kept.backups.iter().filter_map(|backup| backup.object).collect();
+        let records: BTreeSet<ObjectId> = kept.backup_objects().collect();
         let is_garbage = |name| matches!(name, Name::Backup(_, object) if object.tag() < floor_ms && !records.contains(&object));
         self.remove_listed(path.backup_prefix(*incarnation), is_garbage).await;
     }

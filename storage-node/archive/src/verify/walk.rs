@@ -91,7 +91,7 @@ impl<'a> Walk<'a> {
         for name in (0..=newest.number).map(|number| Name::Cluster(incarnation, number)).chain([Name::Beat(incarnation)]) {
             self.findings.named.insert(name);
         }
-        for object in newest.backups().iter().filter_map(|backup| backup.object) {
+        for object in newest.retention.iter().flat_map(|kept| kept.backup_objects()) {
             self.findings.named.insert(Name::Backup(incarnation, object));
         }
         for shard in &newest.shards {

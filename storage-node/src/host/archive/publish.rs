@@ -427,7 +427,7 @@ impl Archiver {
             }
         }
         let retaining = self.open.as_ref().map(|open| &open.retaining);
-        next.retention = retaining.and_then(|retaining| retaining.next(last.retention.as_ref()));
+        next.retention = retaining.and_then(|retaining| retaining.next_stored(last.retention.as_ref()));
         retaining.into_iter().for_each(|retaining| retaining.describe_ended(&last, &mut next));
         next.forget_gone();
         let is_same =

@@ -9,6 +9,7 @@
 
 mod backups;
 mod earlier;
+mod index;
 mod obstacles;
 #[cfg(test)]
 mod tests;
@@ -23,7 +24,7 @@ use std::{
 use strata_archive::{
     TaskEvent,
     format::documents::{ClusterDocument, ParentReference, Retention},
-    retention::{EarlierTrim, Horizon, Review, Subject, Sweep},
+    retention::{EarlierTrim, Horizon, IndexRead, Review, Subject, Sweep},
     store::ObjectError,
 };
 use strata_base::{IncarnationId, ShardId};
@@ -40,7 +41,7 @@ pub(crate) struct Retaining {
     pinned: BTreeMap<ShardId, u64>,
     /// What can be restored, as agreed and published, as far as this node was told.
     pub(super) horizon: Horizon,
-    /// The last cluster document that read back while this node led.
+    /// The last cluster document that read back while this node led, with the backups of its index.
     published: Option<Arc<ClusterDocument>>,
     /// The number of the last cluster document for whose agreement the log was flushed.
     flushed: Option<u64>,
@@ -66,6 +67,7 @@ pub(crate) struct Retaining {
 
 #[derive(Debug)]
 enum Work {
+    Index(Box<IndexRead>),
     Review(Box<Review>),
     Sweep(Box<Sweep>, Retention),
     Earlier(Box<EarlierTrim>),
@@ -74,6 +76,7 @@ enum Work {
 impl Work {
     fn problem(&self) -> Option<&ObjectError> {
         match self {
+            Work::Index(read) => read.problem(),
             Work::Review(review) => review.problem(),
             Work::Sweep(sweep, _) => sweep.problem(),
             Work::Earlier(trim) => trim.problem(),
@@ -82,8 +85,8 @@ impl Work {
 }
 
 impl Retaining {
-    /// What the next cluster document says is kept, after one that says `last`.
-    pub(super) fn next(&self, last: Option<&Retention>) -> Option<Retention> {
+    /// What the next cluster document says is kept, after one that says `last`. Both are [expanded](Retention::is_expanded).
+    fn next(&self, last: Option<&Retention>) -> Option<Retention> {
         let kept = self.earlier.apply(self.backups.apply(last.cloned().unwrap_or_default()));
         let found = self.found.as_ref().filter(|_| self.reviewed_ms == kept.floor_ms);
         let next = found.and_then(|found| kept.after_review(found)).unwrap_or(kept);
@@ -204,9 +207,7 @@ impl Archiver {
             if document.retention.is_some() && !open.archive.is_flushed(first) {
                 return;
             }
-            open.retaining.horizon = Horizon::of(&document);
-            open.retaining.backups.settle(&document, &open.retaining.earlier);
-            open.retaining.published = Some(document.clone());
+            open.retaining.note_published(document.clone());
         }
         if let Some((attempt, _)) = open.retaining.work {
             return self.step_retention(cx, attempt, TaskEvent::Tick);
@@ -214,7 +215,7 @@ impl Archiver {
         let at =
             ParentReference { place: self.settings.place.clone(), path: self.settings.layout.clone(), incarnation: document.incarnation };
         let is_splitting = cx.node.routes.catalog().ordered_split().is_some();
-        let Some(work) = open.retaining.begin(at, &document, is_splitting, cx.env.now_ms) else { return };
+        let Some(work) = open.retaining.read_or_begin(at, &document, is_splitting, cx.env.now_ms) else { return };
         let attempt = self.next_attempt();
         if let Some(open) = &mut self.open {
             open.retaining.work = Some((attempt, work));
@@ -228,6 +229,14 @@ impl Archiver {
         let Some(retaining) = self.open().map(|open| &mut open.retaining) else { return };
         let Some((_, work)) = retaining.work.as_mut().filter(|(known, _)| *known == attempt) else { return };
         let calls = match work {
+            Work::Index(read) => {
+                let calls = read.step(now_ms, event);
+                if let Some(document) = read.finished() {
+                    retaining.work = None;
+                    retaining.note_published(Arc::new(document));
+                }
+                calls
+            }
             Work::Review(review) => {
                 let calls = review.step(now_ms, event);
                 if let Some(found) = review.finished() {

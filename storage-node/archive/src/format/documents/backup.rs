@@ -1,7 +1,7 @@
 //! Backups, as cluster documents record them.
 //!
 //! A record is first agreed whole. From [`FeatureLevel::BACKUP_OBJECTS`] on it then moves to `backup/<id>.json`, and cluster documents
-//! keep one line: `<time> <id> <namespace UID> <name>`.
+//! keep one line: `<time> <id> <namespace UID> <name>`. Lines in turn move to an [index](super::BackupIndex).
 
 use super::{ClusterDocument, Document, Retention};
 use crate::{
@@ -9,7 +9,7 @@ use crate::{
         layout::{LifeId, ObjectId},
         log_ranges::LogRanges,
     },
-    limits::BACKUP_CHECKPOINTS_MAX,
+    limits::{BACKUP_CHECKPOINTS_MAX, BACKUPS_MAX},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ pub enum BackupRefusal {
     /// Objects that it needs may be gone.
     #[error("the archive was trimmed past it: make a new backup")]
     Trimmed,
-    /// The cluster document would become too large.
+    /// The cluster document or the reports of nodes would become too large.
     #[error("the archive records as many backups as it can: delete older ones")]
     Full,
 }
@@ -86,7 +86,7 @@ impl Backup {
 
     /// Its share of [`BACKUP_CHECKPOINTS_MAX`]. A checkpoint takes about 40 bytes, and the other fields of a whole record as many as eight.
     fn weight(&self) -> usize {
-        if self.object.is_some() { (60 + self.namespace_uid.len() + self.name.len()) / 40 } else { self.checkpoints.len() + 8 }
+        if self.object.is_some() { 0 } else { self.checkpoints.len() + 8 }
     }
 }
 
@@ -98,7 +98,9 @@ impl Retention {
         if backup.time_ms < self.floor_ms || backup.unread().is_some() || backup.checkpoints.iter().any(is_gone) {
             return Err(BackupRefusal::Trimmed);
         }
-        if self.backups.iter().chain([backup]).map(Backup::weight).sum::<usize>() > BACKUP_CHECKPOINTS_MAX {
+        if self.backups.len() >= BACKUPS_MAX
+            || self.backups.iter().chain([backup]).map(Backup::weight).sum::<usize>() > BACKUP_CHECKPOINTS_MAX
+        {
             return Err(BackupRefusal::Full);
         }
         self.backups.insert(place, backup.clone());
@@ -108,7 +110,14 @@ impl Retention {
     /// What is kept after a review that began at this floor has found `found`. Backups may have been released and recorded meanwhile: none
     /// if the review passed one that it did not know.
     pub fn after_review(&self, found: &Retention) -> Option<Retention> {
+        if !self.is_expanded() || self.hides_backups() != found.hides_backups() {
+            return None;
+        }
         let mut next = self.clone().and(found);
+        // An index from under an earlier floor may have been deleted.
+        if found.index_object().is_some_and(|object| object.tag() == self.floor_ms && Some(object) != self.index_object()) {
+            next.backup_index.clone_from(&found.backup_index);
+        }
         let is_ours = |reviewed: &&Backup| self.backups.binary_search_by_key(&reviewed.id(), Backup::id).is_ok();
         next.backups = found.backups.iter().filter(is_ours).cloned().collect();
         self.backups.iter().all(|backup| next.record(backup).is_ok()).then_some(next)
@@ -125,12 +134,13 @@ impl Retention {
 }
 
 impl ClusterDocument {
-    /// Whether it holds records that belong in objects of their own.
+    /// Whether it holds records that belong in objects of their own, or lines that belong in an index.
     pub fn has_backups_to_move(&self) -> bool {
-        self.feature_level() >= FeatureLevel::BACKUP_OBJECTS && self.backups().iter().any(Backup::is_movable)
+        let is_due = |kept: &Retention| kept.backups.iter().any(Backup::is_movable) || kept.needs_new_index();
+        self.feature_level() >= FeatureLevel::BACKUP_OBJECTS && self.retention.as_ref().is_some_and(is_due)
     }
 
-    /// The backups of its incarnation, oldest first.
+    /// The backups of its incarnation, oldest first. Those of an index are missing until that [is read](Retention::is_expanded).
     pub fn backups(&self) -> &[Backup] {
         self.retention.as_ref().map_or(&[], |kept| &kept.backups)
     }

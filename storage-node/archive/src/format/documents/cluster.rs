@@ -1,6 +1,6 @@
 //! `cluster/<n>.json`: what a cluster is. Each is first agreed as an entry of shard 0; the first one makes its incarnation exist.
 
-use super::{Backup, Document, ParentReference, Remains};
+use super::{Backup, Document, IndexReference, ParentReference, Remains};
 use crate::{Cut, format::layout::LifeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +53,9 @@ pub struct Retention {
     /// What these need is kept, too. In the order of [`Backup::id`].
     #[serde(default, skip_serializing_if = "Vec::is_empty", with = "super::backup::entries")]
     pub backups: Vec<Backup>,
+    /// The index of further backups, from [`FeatureLevel::BACKUP_OBJECTS`] on. They join `backups` when it [is read](Retention::is_expanded).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup_index: Option<Box<IndexReference>>,
     /// Shards of which nothing is kept: their tables ended before the floor, and are in no backup. They are listed until a sweep has removed them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub gone: BTreeSet<ShardId>,

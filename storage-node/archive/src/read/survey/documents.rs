@@ -121,6 +121,9 @@ impl Source {
             }
             if let Object::Whole(mut newest) = self.cluster(number).await {
                 self.read_ended(&mut newest).await;
+                if let Some(kept) = &mut newest.retention {
+                    self.read_index(kept).await;
+                }
                 if let Some(kept) = newest.retention.as_mut().filter(|_| found.is_newest_lost) {
                     self.find_replaced_records(&mut kept.backups).await;
                 }

@@ -10,7 +10,7 @@ use strata_archive::format::documents::{Backup, ClusterDocument, Retention};
 use strata_base::ShardId;
 use strata_node_api::{Answer, RecordedBackup, RefusalClass};
 
-/// What was ordered and is not published yet. Both parts are bounded by what a document may record.
+/// What was ordered and is not published yet. Both parts are bounded by what an archive may record.
 #[derive(Default)]
 pub(super) struct BackupOrders {
     records: Vec<Backup>,

@@ -5,6 +5,7 @@ use strata_archive::{
         documents::{Backup, Document},
         layout::{Layout, ObjectId},
     },
+    store::Response,
 };
 
 fn archive() -> (ParentReference, ClusterDocument) {
@@ -32,4 +33,23 @@ fn only_a_review_for_a_later_floor_tells_the_obstacles() {
         retaining.finish_review(Retention { floor_ms, ..Retention::default() }, vec!["damaged".to_owned(); count]);
         assert_eq!(retaining.obstacles(0).as_ref().map(Vec::len), reported);
     }
+}
+
+#[test]
+fn a_leader_decides_only_with_the_backups_of_the_index_and_stores_none_of_them() {
+    let index = include_bytes!("../../../../archive/testdata/format/v1/backup_index.json");
+    let stored =
+        ClusterDocument::decode(include_bytes!("../../../../archive/testdata/format/v1/cluster_backup_index.json")).expect("it opens");
+    let (mut retaining, (at, _)) = (Retaining::default(), archive());
+    retaining.note_published(Arc::new(stored.clone()));
+    assert!(retaining.published.is_none() && retaining.next_stored(stored.retention.as_ref()) == stored.retention);
+
+    let Some(Work::Index(mut read)) = retaining.read_or_begin(at.clone(), &stored, false, 0) else { panic!("the index comes first") };
+    let call = read.step(0, TaskEvent::Tick).pop().expect("it asks for the index");
+    let answered = Ok(Response::Bytes { bytes: index.to_vec().into(), size: index.len() as u64 });
+    assert!(read.step(0, TaskEvent::Answered { id: call.id, answered }).is_empty());
+    retaining.note_published(Arc::new(read.finished().expect("it is read")));
+    assert!(retaining.recorded().len() == 2 && retaining.horizon.backups_ms.contains(&200));
+    assert_eq!(retaining.next_stored(stored.retention.as_ref()), stored.retention);
+    assert!(matches!(retaining.read_or_begin(at, &stored, false, 0), Some(Work::Sweep(_, kept)) if kept.backups.len() == 2));
 }
