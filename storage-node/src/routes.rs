@@ -194,6 +194,10 @@ impl RouteTable {
     /// Replaces the catalog. Every shard in it has a route from now on, so that no call passes over one whose leader was not heard yet.
     pub fn set_catalog(&mut self, catalog: Arc<Catalog>) {
         self.routes.retain(|_, route| !catalog.has_dropped(route.table));
+        // A forced recovery of its parent has given that child up.
+        if let Some(split) = self.catalog.ordered_split().filter(|split| catalog.lacks_child(split.table, split.child)) {
+            self.routes.remove(&split.child);
+        }
         self.catalog = catalog;
         self.add_unheard_children();
         let named = self.catalog.tables.iter().flat_map(|table| table.shards.iter().map(|shard| (table.id, shard)));
@@ -270,5 +274,22 @@ impl<'a> TableRoutes<'a> {
         let mut routes: Vec<&Route> = self.all.routes.values().filter(|route| route.table == self.id).collect();
         routes.sort_by_key(|route| route.slots);
         routes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strata_node_api::Split;
+
+    #[test]
+    fn the_route_of_a_child_goes_when_its_split_gets_another() {
+        let (table, parent, mut routes) = (TableId::DEFAULT, ShardId(1), RouteTable::default());
+        routes.learn(&Route::of(&Descriptor::create(parent, table, SlotRange::split_evenly(2)[0], &[]), 6, None));
+        for child in [ShardId(2), ShardId(3)] {
+            let splits = vec![Split { table, parent, child, slots: SlotRange::ALL, point: None }];
+            routes.set_catalog(Arc::new(Catalog { splits, ..Catalog::default() }));
+            assert_eq!(Vec::from_iter(routes.serving().map(|route| route.shard)), [parent, child]);
+        }
     }
 }

@@ -17,8 +17,10 @@ use crate::{
 use std::{borrow::Cow, collections::BTreeSet};
 use strata_base::{Epoch, FeatureLevel, Hlc, ShardId, StoreId};
 use strata_crds::{ErrorClass, LostQuorum, RecoveredShard, time_of_millis};
-use strata_node_api::{Catalog, OrderKind, Recovery, Report, ShardReport};
+use strata_node_api::{Catalog, OrderKind, Recovery, Report, ShardReport, ShardRole, Split};
 use strata_planner::{NodeState, Policy, ShardView, View};
+
+const UNUSABLE: &str = "some shards have no usable survivor: bring one of their nodes back, or restore the cluster";
 
 /// A replica with data, its node's report, and its pod.
 type Held<'a> = (&'a String, &'a Report, &'a ShardReport);
@@ -136,32 +138,78 @@ fn check(seen: &Observation, life: &Life, view: &View, named: &BTreeSet<StoreId>
         let (level, needed) = (catalog.feature_level, FeatureLevel::FORCED_RECOVERY);
         return Err(format!("the cluster is at feature level {level}, and a forced recovery needs {needed}: restore the cluster"));
     }
-    let has_split = |(.., best): Held<'_>| catalog.is_recoverable_parent(best.shard, best.slots);
-    if !tables::are_all_slots_reported(seen, life)
-        || !broken
-            .iter()
-            .all(|shard| best_of(&replicas(seen, life, shard.shard)).is_some_and(|best| is_current(catalog, best.2) || has_split(best)))
-    {
-        return Err("some shards have no usable survivor: bring one of their nodes back, or restore the cluster".to_owned());
+    if !tables::are_all_slots_reported(seen, life) {
+        return Err(UNUSABLE.to_owned());
     }
+    for shard in &broken {
+        let (_, report, best) =
+            best_of(&replicas(seen, life, shard.shard)).filter(|(.., best)| is_usable(catalog, best)).ok_or(UNUSABLE)?;
+        check_missed_split(seen, life, report, best)?;
+    }
+    let has_split = |(.., best): Held<'_>| catalog.is_recoverable_parent(best.shard, best.slots);
+    // A survivor that has passed the split by a snapshot has no child, and cannot make one.
+    let is_childless =
+        |split: &Split| best_of(&replicas(seen, life, split.parent)).is_some_and(has_split) && replicas(seen, life, split.child).is_empty();
     match catalog.ordered_split().filter(|split| broken.iter().any(|shard| split.involves(shard.shard))) {
-        // A survivor from before the split would make the child again, whose first history may be in the bucket.
-        Some(split)
-            if best_of(&replicas(seen, life, split.parent)).is_some_and(has_split) && !replicas(seen, life, split.child).is_empty() =>
-        {
-            Ok(())
-        }
-        Some(split) => {
+        Some(split) if catalog.feature_level < FeatureLevel::RECOVERY_IN_SPLITS || is_childless(split) => {
             Err(format!("shard {} lost its quorum in the middle of a split: bring a node back, or restore the cluster", split.parent))
         }
-        None => Ok(()),
+        _ => Ok(()),
     }
 }
 
-/// Whether a replica has seen every split and recovery of its shard. No other can be recovered.
+/// Whether a replica has seen every split and recovery of its shard.
 pub(super) fn is_current(catalog: &Catalog, replica: &ShardReport) -> bool {
     catalog.serving_shards(replica.table).iter().all(|listed| listed.shard != replica.shard || listed.slots == replica.slots)
-        && catalog.recoveries.iter().all(|earlier| earlier.shard != replica.shard || earlier.shard_epoch <= replica.shard_epoch)
+        && has_all_recoveries(catalog, replica)
+}
+
+fn has_all_recoveries(catalog: &Catalog, replica: &ShardReport) -> bool {
+    catalog.recoveries.iter().all(|earlier| earlier.shard != replica.shard || earlier.shard_epoch <= replica.shard_epoch)
+}
+
+/// Whether a replica can be recovered: it is current, or only a split lies between it and the catalog.
+fn is_usable(catalog: &Catalog, replica: &ShardReport) -> bool {
+    let has_missed_split = catalog.missed_child(replica.table, replica.shard, replica.slots).is_some();
+    is_current(catalog, replica)
+        || catalog.is_recoverable_parent(replica.shard, replica.slots)
+        || (has_missed_split && has_all_recoveries(catalog, replica))
+}
+
+/// Whether a survivor goes on with the slots of both halves, unless a log has the entry of the ordered split.
+fn may_keep_all_slots(seen: &Observation, best: &ShardReport) -> bool {
+    let ordered = tables::catalog(seen).ordered_split();
+    seen.cluster.spec.archive.is_some() && ordered.is_some_and(|split| (split.parent, split.slots) == (best.shard, best.slots))
+}
+
+/// Why a survivor from before a split must not go on. Its node cannot see the replicas of the child on other nodes.
+fn check_missed_split(seen: &Observation, life: &Life, report: &Report, best: &ShardReport) -> Result<(), String> {
+    let shard = best.shard;
+    let Some(child) = tables::catalog(seen).missed_child(best.table, shard, best.slots) else { return Ok(()) };
+    let (copies, local) = (replicas(seen, life, child), report.shards.iter().find(|replica| replica.shard == child));
+    // The most recent log has every entry that another survivor has applied.
+    let has_entry = replicas(seen, life, shard).iter().any(|(.., other)| other.slots.last() < best.slots.last());
+    match copies.first() {
+        // The split would take that replica for its child, and drop the last copy of the upper half.
+        None if local.is_some() => Err(format!(
+            "shard {shard} has missed a split, and its node has an unusable replica of the new shard {child}: bring a node back, or restore \
+             the cluster"
+        )),
+        Some((pod, ..)) if may_keep_all_slots(seen, best) && !has_entry && local.is_none_or(|local| local.members.is_empty()) => {
+            Err(format!(
+                "shard {shard} has missed a split, and the new shard {child} has moved to {pod}: wait until the bucket records the split, or \
+             stop the nodes of that shard and declare their stores lost too"
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Whether the first shard has put into effect what it had agreed before the loss, which may publish a split.
+fn is_catalog_settled(seen: &Observation, life: &Life) -> bool {
+    let listed = &tables::catalog(seen).recoveries;
+    let mut first = life::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|replica| tables::is_first(replica));
+    first.any(|replica| replica.role == ShardRole::Leader && replica.recoveries.iter().all(|recovery| listed.contains(recovery)))
 }
 
 /// Orders the best survivor of a shard to go on, once every other member is banned or agrees that the quorum is lost.
@@ -177,6 +225,12 @@ fn force(seen: &Observation, life: &Life, view: &View, shard: ShardId, decision:
             .status
             .waiting
             .push(format!("the recovery of shard {shard} waits for store {store}: bring it back, or declare it lost too"));
+    }
+    if let Err(why) = check_missed_split(seen, life, report, best) {
+        return refuse(seen, decision, why);
+    }
+    if may_keep_all_slots(seen, best) && !tables::is_first(best) && !is_catalog_settled(seen, life) {
+        return decision.status.waiting.push(format!("shard {shard} was being split, and is recovered after the first shard"));
     }
     let accepted_hole = survivor.hole.filter(|after| seen.cluster.spec.repair.accept_data_loss.contains(&hole_token(shard, *after)));
     if let Some(why) = survivor.failure.as_ref().filter(|_| accepted_hole.is_none()) {

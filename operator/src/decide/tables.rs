@@ -88,6 +88,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     pass.declare_mirror_users();
     pass.next.recoveries.extend(super::recovery::unlisted(seen, life));
     pass.go_on_splits();
+    pass.renew_lost_split();
     pass.put_roles_first();
     pass.report();
     if pass.next != *catalog && catalog.version == 0 && seen.pods.values().any(|pod| pod.is_outdated) {

@@ -1,9 +1,9 @@
 //! When `spec.repair.lostStores` bans stores, which nothing takes back.
 
 use crate::{jobs::serving, tables::pass};
-use strata_base::{FeatureLevel, ShardId};
+use strata_base::{FeatureLevel, Hlc, ShardId};
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_node_api::{OrderKind, Report, ShardReport, ShardRole, Split, Survivor, TableShard};
+use strata_node_api::{OrderKind, Recovery, Report, ShardReport, ShardRole, Split, SplitPoint, Survivor, TableShard};
 use strata_operator::{decide::decide, decision::Act, observation::Observation};
 
 /// The last pods are silent, and the stores of the last pods are named.
@@ -81,7 +81,48 @@ fn split(report: &mut Report, level: u32, is_applied: bool) {
 fn both_halves_of_an_unpublished_split_can_be_recovered() {
     assert_eq!(outcome(2, 2, |report| split(report, 8, true)), (1, String::new()));
     assert_eq!(outcome(2, 2, |report| split(report, 7, true)).0, 0, "an older node would not fork the child's archive");
-    assert!(outcome(2, 2, |report| split(report, 8, false)).1.contains("middle of a split"));
+}
+
+/// Publishes a split that the survivor has not applied.
+fn publish(report: &mut Report, level: u32) {
+    split(report, level, false);
+    let catalog = &mut report.tables.get_or_insert_default().catalog;
+    *catalog = catalog.with_split_published(ShardId(99), SplitPoint { index: 90, term: 6, hlc: Hlc::ZERO }).expect("it is ordered");
+}
+
+#[test]
+fn a_survivor_that_has_missed_a_split_can_be_recovered() {
+    assert_eq!(outcome(2, 2, |report| split(report, 8, false)), (1, String::new()));
+    assert_eq!(outcome(2, 2, |report| publish(report, 8)), (1, String::new()));
+    assert!(outcome(2, 2, |report| split(report, 7, false)).1.contains("middle of a split"));
+    assert!(outcome(2, 2, |report| publish(report, 7)).1.contains("no usable survivor"));
+}
+
+#[test]
+fn a_missed_split_is_not_replayed_into_an_empty_replica() {
+    let (bans, refusal) = outcome(2, 2, |report| {
+        publish(report, 8);
+        report.shards.push(ShardReport { shard: ShardId(99), members: Vec::new(), ..report.shards[1].clone() });
+    });
+    assert!(bans == 0 && refusal.contains("unusable replica"), "{refusal}");
+}
+
+#[test]
+fn a_parent_that_was_recovered_from_before_its_split_gets_another_child() {
+    for is_applied in [false, true] {
+        let mut seen = serving();
+        seen.cluster.status.get_or_insert_default().phase = ClusterPhase::Running;
+        pass(&mut seen);
+        for report in seen.reports.values_mut() {
+            split(report, 8, is_applied);
+            report.tables.get_or_insert_default().catalog.version = 9;
+            let parent = &mut report.shards[1];
+            parent.recoveries.push(Recovery { shard: parent.shard, shard_epoch: parent.shard_epoch, last_write: Hlc::ZERO, fork: None });
+        }
+        pass(&mut seen);
+        let catalog = strata_operator::tables::catalog(&seen);
+        assert_eq!((catalog.recoveries.len(), catalog.splits[0].child == ShardId(99)), (1, is_applied));
+    }
 }
 
 #[test]

@@ -70,6 +70,27 @@ impl Pass<'_> {
         }
     }
 
+    /// Gives the ordered split another child as the catalog lists a recovery of its parent from before the split. The lost members may have made
+    /// the first child, and uploaded its log and checkpoints.
+    pub(super) fn renew_lost_split(&mut self) {
+        let Some(split) = self.catalog.ordered_split().copied() else { return };
+        let mut replicas = life::ours(self.seen, self.life).flat_map(|(_, report)| &report.shards);
+        let is_lost = replicas.any(|replica| {
+            let is_unlisted = replica.recoveries.last().is_some_and(|last| !self.catalog.recoveries.contains(last));
+            is_unlisted && (replica.shard, replica.slots) == (split.parent, split.slots)
+        });
+        if is_lost && self.catalog.feature_level >= FeatureLevel::RECOVERY_IN_SPLITS {
+            let child = self.next_child(&self.next, split.table);
+            self.next.splits.iter_mut().filter(|next| **next == split).for_each(|next| next.child = child);
+        }
+    }
+
+    /// An id that no child has had: each earlier one was published, or lost with a quorum.
+    fn next_child(&self, listed: &Catalog, table: TableId) -> ShardId {
+        let skipped = if listed.feature_level >= FeatureLevel::RECOVERY_IN_SPLITS { listed.recoveries.len() } else { 0 };
+        ShardId::derive(self.life.incarnation.0, table.0, (listed.serving_shards(table).len() + skipped) as u32)
+    }
+
     /// None where the split is finished, or its table is gone.
     fn step_of(&self, split: &Split) -> Option<Step> {
         if self.catalog.has_dropped(split.table) || (split.point.is_none() && self.next.serving_shards(split.table).is_empty()) {
@@ -127,7 +148,7 @@ impl Pass<'_> {
                 .or_else(|| (missing == 0 && total + SHARDS_RESERVED >= SHARDS_MAX).then(|| reserved.clone()))
                 .or_else(|| is_lopsided.then(|| LOPSIDED.to_owned()))
         };
-        let child = ShardId::derive(self.life.incarnation.0, table.0, shards.len() as u32);
+        let child = self.next_child(listed, table);
         let possible = due.iter().filter(|shard| refusal(shard).is_none());
         let splits = possible.map(|shard| Split { table, parent: shard.shard, child, slots: shard.slots, point: None }).collect();
         if let Some((shard, why)) = due.iter().find_map(|shard| Some((shard.shard, refusal(shard)?))) {

@@ -74,6 +74,21 @@ impl Catalog {
         self.feature_level >= FeatureLevel::RECOVERY_IN_SPLITS && halves.is_some_and(|(lower, _)| lower == slots)
     }
 
+    /// The child of the first split that a replica with these slots has not applied. None below the feature level that recovers such a replica.
+    pub fn missed_child(&self, table: TableId, shard: ShardId, slots: SlotRange) -> Option<ShardId> {
+        let (_, upper) = slots.halves().filter(|_| self.feature_level >= FeatureLevel::RECOVERY_IN_SPLITS)?;
+        let ordered = self.ordered_split().filter(|split| (split.parent, split.slots) == (shard, slots));
+        let published = self.serving_shards(table).iter().find(|listed| listed.slots.first() == upper.first());
+        ordered.map(|split| split.child).or(published.map(|listed| listed.shard))
+    }
+
+    /// Whether a shard of a table is neither listed nor ordered, although the table serves. Meant for children of splits.
+    pub fn lacks_child(&self, table: TableId, child: ShardId) -> bool {
+        let listed = self.serving_shards(table);
+        let serves = table == TableId::DEFAULT || !listed.is_empty();
+        serves && self.split_into(child).is_none() && listed.iter().all(|listed| listed.shard != child)
+    }
+
     /// The unfinished split that makes this shard.
     pub fn split_into(&self, child: ShardId) -> Option<&Split> {
         self.splits.iter().find(|split| split.child == child)
@@ -120,14 +135,18 @@ impl Catalog {
         let require = |holds: bool, sentence: &str| if holds { Ok(()) } else { Err(sentence.to_owned()) };
         if let Some(split) = self.ordered_split() {
             let stays = next.ordered_split() == Some(split).filter(|_| !next.serving_shards(split.table).is_empty());
-            require(stays, "an ordered split must stay until it is published, or go with its table")?;
+            // A parent that was recovered from before its split gets another child.
+            let is_recovered = next.recoveries.iter().skip(self.recoveries.len()).any(|recovery| recovery.shard == split.parent);
+            let is_renewed = next.ordered_split().is_some_and(|new| *new == Split { child: new.child, ..*split });
+            require(stays || (is_recovered && is_renewed), "an ordered split must stay until it is published, or go with its table")?;
         }
         for split in next.splits.iter().filter(|split| !self.splits.contains(split)) {
             next.check_splittable(split.slots).map_err(|why| format!("shard {} cannot split, since {why}", split.parent))?;
             let shards = next.serving_shards(split.table);
             require(shards.contains(&TableShard::serving(split.parent, split.slots)), "only a shard of a serving table can split")?;
             require(shards.iter().all(|shard| shard.shard != split.child), "the child of a split must be a new shard")?;
-            let is_alone = next.ordered_split() == Some(split) && !self.splits.iter().any(|other| other.involves(split.parent));
+            let is_unfinished = self.splits.iter().any(|other| other.point.is_some() && other.involves(split.parent));
+            let is_alone = next.ordered_split() == Some(split) && !is_unfinished;
             require(is_alone, "another split must finish first")?;
         }
         require(next.splits.iter().filter(|split| split.point.is_none()).count() <= 1, "another split must finish first")?;
@@ -174,5 +193,31 @@ mod tests {
         assert_eq!(Vec::from_iter(published.default_shards.iter().map(|shard| shard.slots)), SlotRange::split_evenly(2));
         assert_eq!(published.with_split_published(ShardId(999), point), None);
         assert_eq!(finish(&published), Ok(()));
+    }
+
+    #[test]
+    fn a_replica_with_the_old_slots_has_missed_a_child_at_every_stage() {
+        let (child, lower) = (ShardId(999), SlotRange::split_evenly(2)[0]);
+        let missed = |catalog: &Catalog| [SlotRange::ALL, lower].map(|slots| catalog.missed_child(TableId::DEFAULT, ShardId(0), slots));
+        assert_eq!(missed(&ordered(7, vec![SlotRange::ALL]).1), [None, None]);
+        let (before, ordered) = ordered(8, vec![SlotRange::ALL]);
+        let published = ordered.with_split_published(child, SplitPoint { index: 9, term: 6, hlc: Hlc::ZERO }).expect("it is ordered");
+        let finished = Catalog { splits: Vec::new(), ..published.clone() };
+        assert!(before.lacks_child(TableId::DEFAULT, child));
+        for catalog in [ordered, published, finished] {
+            assert_eq!(missed(&catalog), [Some(child), None]);
+            assert!(!catalog.lacks_child(TableId::DEFAULT, child));
+        }
+    }
+
+    #[test]
+    fn only_a_recovery_of_its_parent_gives_a_split_another_child() {
+        let (_, ordered) = ordered(8, vec![SlotRange::ALL]);
+        for (shard, is_allowed) in [(ShardId(0), true), (ShardId(1), false)] {
+            let mut next = ordered.clone();
+            next.splits[0].child = ShardId(1_000);
+            next.recoveries.push(crate::Recovery { shard, shard_epoch: strata_base::Epoch(9), last_write: Hlc::ZERO, fork: None });
+            assert_eq!(ordered.check_next(&next).is_ok(), is_allowed);
+        }
     }
 }

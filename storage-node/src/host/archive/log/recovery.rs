@@ -58,6 +58,7 @@ impl Round {
         let end = |tail: &Tail| {
             tail.shards.get(&shard).map(|own| ArchiveEnd {
                 cut: own.log.cut,
+                slots: own.log.slots,
                 hole: own.hole.clone(),
                 checkpoint: own.checkpoint.clone(),
                 cluster: tail.cluster.clone(),

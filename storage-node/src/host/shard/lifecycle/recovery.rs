@@ -6,6 +6,8 @@
 //!
 //! All of it goes through the Raft log. A crash before the last entry leaves a follower that knows more, and the order is given again.
 
+mod missed_split;
+
 use super::divergence;
 use crate::{
     agreement::{Agreed, AgreementKind, RecoveryEntry},
@@ -25,7 +27,7 @@ use strata_archive::{
     read::tail::{Hole, Numbered},
 };
 use strata_base::{
-    Epoch, Hlc, TableId,
+    Epoch, Hlc, SlotRange, TableId,
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::{TabletChange, TabletFamily};
@@ -35,6 +37,7 @@ use strata_raft_group::Place;
 /// Where the archive of a shard ends, and its last documents.
 pub(crate) struct ArchiveEnd {
     pub(crate) cut: Cut,
+    pub(crate) slots: SlotRange,
     pub(crate) hole: Option<Hole>,
     pub(crate) checkpoint: Option<Numbered>,
     pub(crate) cluster: Option<Numbered>,
@@ -122,8 +125,15 @@ pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopCon
     {
         return;
     }
+    if cx.archive.first.is_none() && missed_split::commit_next(replica, cx) {
+        return;
+    }
     replica.recovery.stage = Stage::Working;
-    if cx.archive.first.is_some() { cx.feed(Feed::Recover(replica.shard)) } else { finish(replica, cx, Ok(None)) }
+    match replica.descriptor.as_ref().and_then(|descriptor| missed_split::check_ordered(descriptor, cx).err()) {
+        Some(reason) => finish(replica, cx, Err(reason)),
+        None if cx.archive.first.is_some() => cx.feed(Feed::Recover(replica.shard)),
+        None => finish(replica, cx, Ok(None)),
+    }
 }
 
 /// The next entries that the bucket has. They were committed, so they replace a tail that conflicts.
@@ -182,11 +192,9 @@ fn recovery_entry<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, end: Option<
             "the bucket reaches entry {archived}, and its log does not connect to entry {own} of the survivor: restore the cluster"
         ));
     }
-    let has_other_slots = !catalog.is_recoverable_parent(replica.shard, descriptor.slots)
-        && catalog.serving_shards(descriptor.table).iter().any(|listed| listed.shard == replica.shard && listed.slots != descriptor.slots);
-    if has_other_slots || catalog.recoveries.iter().any(|earlier| earlier.shard == replica.shard && earlier.shard_epoch > descriptor.epoch)
-    {
-        return Err("the survivor has missed a split or an earlier recovery of its shard: restore the cluster".to_owned());
+    missed_split::check_slots(replica, cx, end.as_ref().map(|end| end.slots))?;
+    if catalog.recoveries.iter().any(|earlier| earlier.shard == replica.shard && earlier.shard_epoch > descriptor.epoch) {
+        return Err("the survivor has missed an earlier recovery of its shard: restore the cluster".to_owned());
     }
     let is_first = descriptor.table == TableId::DEFAULT && descriptor.slots.contains(0);
     let text = |(number, bytes): &Numbered| (cx.shared.archive_epoch.qualify(*number), String::from_utf8_lossy(bytes).into_owned());
@@ -240,6 +248,21 @@ mod tests {
     use crate::host::testing::host_with_voters;
     use strata_base::ShardId;
 
+    fn end_with(slots: SlotRange) -> ArchiveEnd {
+        ArchiveEnd { cut: Cut::default(), slots, hole: None, checkpoint: None, cluster: None }
+    }
+
+    #[test]
+    fn a_survivor_does_not_go_on_with_slots_that_the_bucket_gives_to_a_child() {
+        let (mut host, mut failure) = (host_with_voters(3), None);
+        host.shards().with_replica(ShardId(1), |replica, cx| {
+            replica.recovery.stage = Stage::Working;
+            finish(replica, cx, Ok(Some(end_with(SlotRange::split_evenly(2)[0]))));
+            failure = replica.recovery.failure.take();
+        });
+        assert!(failure.is_some_and(|failure| failure.contains("has missed a split")));
+    }
+
     /// The hole that stops a survivor. `beyond` is how far the archive reaches past its log; none if a lost object hides that.
     fn reported_hole(beyond: Option<u64>, accepted_hole: Option<u64>) -> Option<u64> {
         let (mut host, mut reported) = (host_with_voters(3), None);
@@ -247,7 +270,7 @@ mod tests {
             let last = replica.group.last_index();
             let hole = Hole { after: 3, end: beyond.map(|more| Cut { index: last + more, ..Cut::default() }), key: None };
             (replica.recovery.stage, replica.recovery.accepted_hole) = (Stage::Working, accepted_hole);
-            finish(replica, cx, Ok(Some(ArchiveEnd { cut: Cut::default(), hole: Some(hole), checkpoint: None, cluster: None })));
+            finish(replica, cx, Ok(Some(ArchiveEnd { hole: Some(hole), ..end_with(SlotRange::ALL) })));
             reported = replica.recovery.hole;
             assert_eq!(replica.group.committed(), last + u64::from(reported.is_none()), "only a recovery commits an entry");
         });

@@ -61,7 +61,9 @@ impl SplitState {
 fn ordered_child<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> Option<ShardId> {
     let split = cx.node.routes.catalog().ordered_split().filter(|split| split.parent == replica.shard && split.slots == replica.slots())?;
     let has_sound_files = replica.attachment().is_none() && !replica.damage.is_damaged();
-    (has_sound_files && !replica.group.configuration().is_joint() && cx.may_propose()).then_some(split.child)
+    // The lost members may have made this child already. The catalog that lists their loss orders another one.
+    let is_listed = replica.descriptor.as_ref()?.recoveries.last().is_none_or(|last| cx.node.routes.catalog().recoveries.contains(last));
+    (has_sound_files && is_listed && !replica.group.configuration().is_joint() && cx.may_propose()).then_some(split.child)
 }
 
 /// By the tick: prepares an ordered split, and has the tablet free the half that it has lost.
