@@ -294,7 +294,7 @@ impl Reviewer {
 
     /// Whether a log object has an entry that no kept checkpoint holds, but for those of tables that ended before the floor.
     fn is_needed(&self, footer: &Footer) -> bool {
-        let needed = footer.runs.iter().find(|run| {
+        let needed = footer.runs.iter().filter(|run| !self.is_given_up(run.shard, run.last_hlc)).find(|run| {
             self.bases.get(&run.shard).is_none_or(|at| (run.fork_epoch, run.last) > (at.fork_epoch, at.index)) && !self.has_ended(run.shard)
         });
         if let Some(run) = needed.filter(|_| footer.made.millis() + OVERDUE_MS < self.subject.document.floor_ms()) {
@@ -339,6 +339,15 @@ impl Reviewer {
             }
             (None, _) => Hlc::ZERO,
         }
+    }
+
+    /// Whether an entry is of a child that a forced recovery has given up. Splits are published in turn, so no document will ever name a shard
+    /// that wrote before a published split of its table.
+    fn is_given_up(&self, shard: ShardId, written: Hlc) -> bool {
+        let Subject { document, floor_ms, .. } = &self.subject;
+        let table = shard.table_in(document.incarnation);
+        let is_later = |child: &ShardDocument| child.split_from.is_some() && Some(child.table) == table && written < child.start.hlc;
+        written.millis() < *floor_ms && document.shard(shard).is_none() && document.shards.iter().any(is_later)
     }
 
     /// Whether only recorded backups can still need a shard.

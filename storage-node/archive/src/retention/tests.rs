@@ -2,7 +2,7 @@ use super::*;
 use crate::{
     Call, Cut, TaskEvent,
     format::{
-        documents::{Backup, CheckpointDocument, ClusterDocument, Document, FileDocument, Retention},
+        documents::{Backup, CheckpointDocument, ClusterDocument, Document, FileDocument, Retention, SplitFrom},
         layout::{LifeId, Name, ObjectId},
     },
     limits::ENDS_OBJECTS_READ,
@@ -336,4 +336,20 @@ fn a_spared_backup_outlasts_the_cleanup_though_a_shard_was_idle_until_it_was_rec
         world.put_log(1, 2, index - 1, &[(2, 0, vec![entry(index, 39_000 + index, "late")])]);
     }
     check_loss_near_backup(world, 30, &[95_000], true);
+}
+
+#[test]
+fn the_log_of_an_unnamed_child_stays_only_until_a_later_split_is_published() {
+    let world = world(40, &[vec![30], vec![30]]);
+    let unnamed = ShardId::derive(INCARNATION.0, 0, 2);
+    world.put_log(1, 1, 9, &[(1, 0, entries(10, 10)), (unnamed.0, 0, entries(10, 10))]);
+    let first_kept = |split_second: u64| {
+        let mut document = newest(&world);
+        (document.shards[1].start, document.shards[1].split_from) =
+            (cut(0, split_second), Some(SplitFrom { shard: ShardId(3), is_finished: true }));
+        let mut review = Review::new(Subject { place: place(), layout: layout(), document, floor_ms: 35_000, pinned: BTreeMap::new() });
+        run(world.bucket.fork(), 0, &mut review, Review::step, Review::finished).0.log.get(&LifeId(1)).copied().unwrap_or(0)
+    };
+    assert!(first_kept(5) <= 9, "its own split may yet be published");
+    assert!(first_kept(20) > 9);
 }
