@@ -72,7 +72,7 @@ pub use schedule::{
     options::{OperatorTrouble, Options, StoreTrouble, StreamOptions},
     run::{Run, VERSION},
     setback::{Casualty, RestorePhase, Setback},
-    steps::Step,
+    steps::{SplitStage, Step},
 };
 pub use shrink::{Shrunk, shrink};
 pub use violation::{Check, Violation};

@@ -247,6 +247,14 @@ impl Kubernetes {
         self.keep(cluster);
     }
 
+    /// The manifest asks for so many shards.
+    pub(crate) fn declare_min_shards(&mut self, shards: usize) {
+        let mut cluster = self.cluster().clone();
+        cluster.spec.split.get_or_insert_default().min_shards = i32::try_from(shards).ok();
+        cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
+        self.keep(cluster);
+    }
+
     /// The manifest accepts the loss of a node's quarantined store, by the token in the status.
     pub(crate) fn accept_loss(&mut self, node: usize) {
         let mut cluster = self.cluster().clone();

@@ -4,6 +4,8 @@
 //! kept, nothing counts as archived before its fork is published, and all shards get their replicas back. A later loss of everything restores
 //! across the fork.
 
+mod amid_split;
+
 use super::settle;
 use crate::{
     checkers::convergence,
@@ -36,9 +38,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
     if !sim.cx.options.loses_quorum || !is_possible || convergence::is_contested(&sim.cx, &sim.cluster) {
         return Ok(true);
     }
-    let_operators_split(sim)?;
-    let is_in_turn = sim.cx.options.disaster == Some(Disaster::ShardLost) && sim.cluster.catalog().splits.is_empty();
-    let victims = if is_in_turn { destroy_in_turn(sim)? } else { work_and_destroy(sim)? };
+    let victims = destroy(sim)?;
     let is_shard_lost = victims.len() == sim.cx.options.replicas;
     let stores: Vec<StoreId> = victims.iter().map(|(_, store)| *store).collect();
     // Requests of the dead take effect, and survivors finish their appends.
@@ -46,6 +46,11 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
     sim.run_until(sim.cx.now() + 10 * SECOND, |sim| !sim.workloads.clients.is_waiting())?;
     let reads_followers = std::mem::take(&mut sim.cx.options.reads_followers);
     let kept = forget_lost_entries(sim, &stores);
+    // An unpublished child is recovered only if its split entry has survived.
+    let unpublished = sim.cluster.catalog().ordered_split().map(|split| split.child).filter(|child| !kept.contains_key(child));
+    unpublished.into_iter().for_each(|child| sim.checkers.forget_after(child, 0, &stores));
+    let recoveries =
+        |sim: &Simulation| Vec::from_iter(sim.cluster.catalog().recoveries.into_iter().filter(|of| Some(of.shard) != unpublished));
     sim.cluster.network.large_shards.clear();
     if let Some(operators) = &mut sim.control.operators {
         if is_shard_lost { operators.disturb(&sim.cx) } else { operators.declare_lost(&sim.cx, &stores) }
@@ -67,7 +72,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
         let micros = sim.cx.rng.admin.u64(..5 * SECOND);
         sim.cluster.nodes[*node].restart_after(&mut sim.cx, micros);
     }
-    let is_recovered = |sim: &Simulation| sim.cluster.catalog().recoveries.len() >= kept.len();
+    let is_recovered = |sim: &Simulation| recoveries(sim).len() >= kept.len();
     must_live(sim.run_until(deadline, |sim| is_recovered(sim) || is_unconnected(&sim.cluster))?, || {
         format!("the recovery does not end: {}; {}", sim.control.describe(), sim.cluster.describe_replicas())
     })?;
@@ -76,7 +81,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
         return Ok(false);
     }
     if let Some(Recovery { shard, last_write, .. }) =
-        sim.cluster.catalog().recoveries.into_iter().find(|of| kept.get(&of.shard).is_none_or(|hlc| of.last_write < *hlc))
+        recoveries(sim).into_iter().find(|of| kept.get(&of.shard).is_none_or(|hlc| of.last_write < *hlc))
     {
         return Err(Check::Promise.says(format!("shard {shard} was recovered up to {last_write}, and {:?} had survived", kept.get(&shard))));
     }
@@ -89,6 +94,16 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
     sim.cx.options.reads_followers = reads_followers;
     work_on_recovered_data(sim)?;
     settle::drain_streams(sim).map(|()| true)
+}
+
+/// Returns the nodes that are destroyed, with their stores.
+fn destroy(sim: &mut Simulation) -> Result<Vec<(usize, StoreId)>, Violation> {
+    if let Some(stage) = sim.cx.options.loses_quorum_in_split {
+        return amid_split::destroy(sim, stage);
+    }
+    let_operators_split(sim)?;
+    let is_in_turn = sim.cx.options.disaster == Some(Disaster::ShardLost) && sim.cluster.catalog().splits.is_empty();
+    if is_in_turn { destroy_in_turn(sim) } else { work_and_destroy(sim) }
 }
 
 /// Amid faults, operators seldom find a shard well enough to split.

@@ -95,6 +95,9 @@ pub struct Options {
     /// Whether a majority of a shard is destroyed once the trouble is over, and operators recover it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub loses_quorum: bool,
+    /// Whether that happens to three nodes during one more split. No seed draws it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loses_quorum_in_split: Option<super::steps::SplitStage>,
     /// Whether applications use retries, ONCE, locks and KEYRANGE, once the feature level allows it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_applications: bool,
@@ -355,6 +358,7 @@ impl Options {
             starts_at_newest_level: false,
             splits: None,
             loses_quorum: false,
+            loses_quorum_in_split: None,
             has_applications: false,
             lacks_memory: false,
             durability: Durability::default(),

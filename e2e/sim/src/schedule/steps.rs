@@ -192,3 +192,16 @@ pub(crate) struct CrashPoint {
     /// How long the process is gone, in microseconds.
     pub(crate) micros: u64,
 }
+
+/// How far a split has come when the majority of its shard is destroyed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SplitStage {
+    /// The leader has just applied it, and the survivor is up. In the other stages the survivor has been down since the order.
+    Replicated,
+    /// Only the majority has its entry.
+    Unarchived,
+    /// The bucket has its entry.
+    Archived,
+    /// The catalog lists the child.
+    Published,
+}

@@ -4,7 +4,9 @@
 
 use super::{judge, played};
 use strata_e2e::{failure::Failure, say::say};
-use strata_sim::{Amnesia, Casualty, Counts, Disaster, Fault, Loss, Mishap, Options, RestorePhase, RestoreStage, Run, Setback, Work};
+use strata_sim::{
+    Amnesia, Casualty, Counts, Disaster, Fault, Loss, Mishap, Options, RestorePhase, RestoreStage, Run, Setback, SplitStage, Work,
+};
 
 /// Number of runs of a family that are always played.
 const RUNS_MIN: usize = 2;
@@ -96,6 +98,29 @@ fn operators_found_and_repair_a_cluster() -> Result<(), Failure> {
 #[test]
 fn operators_recover_a_lost_quorum() -> Result<(), Failure> {
     check(without_bucket, |options| options.loses_quorum, |of| of.recoveries > 0)
+}
+
+#[test]
+fn a_quorum_that_is_lost_during_a_split_is_recovered() -> Result<(), Failure> {
+    use SplitStage::{Archived, Published, Replicated, Unarchived};
+    let fits = |of: &Options| {
+        let is_plain = of.disaster.is_none() && of.adds_archive_micros.is_none() && of.archive_bound.is_none();
+        of.loses_quorum && of.starts_at_newest_level && (of.nodes, of.replicas) == (3, 3) && is_plain
+    };
+    for (has_bucket, stage) in
+        [(false, Replicated), (false, Published), (true, Replicated), (true, Unarchived), (true, Archived), (true, Published)]
+    {
+        say(format!("simulation: the split is {stage:?}; with a bucket: {has_bucket}"));
+        let draw = |seed: u64| {
+            let mut run = if has_bucket { with_one_loss(seed) } else { without_bucket(seed) };
+            // Faults may change the number of nodes.
+            run.faults.clear();
+            (run.options.splits, run.options.loses_quorum_in_split) = (Some(0), Some(stage));
+            fits(&run.options).then_some(run)
+        };
+        check_runs(draw, |of| of.recoveries > 0 && of.splits > 0)?;
+    }
+    Ok(())
 }
 
 #[test]
