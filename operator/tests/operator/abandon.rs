@@ -7,7 +7,7 @@ use strata_archive::format::{
     documents::{ClusterDocument, Document},
     layout::{Layout, LifeId, Name, ObjectId},
 };
-use strata_base::{ArchiveEpoch, ShardId};
+use strata_base::{ArchiveEpoch, FeatureLevel, ShardId};
 use strata_node_api::{ShardRole, Survivor};
 use strata_operator::{
     bucket::{Ask, Finding, Inquiry, Question},
@@ -57,6 +57,17 @@ fn a_new_archive_needs_the_right_id_and_a_path_with_nothing_but_segments() {
     assert!(!begins(&seen, &[]));
     let remedy = format!("spec.archive.abandon to \"{incarnation}\": its value \"true\" does not name");
     assert!(decide(&seen).status.problems.iter().any(|problem| problem.message.contains(&remedy)));
+}
+
+#[test]
+fn a_new_archive_needs_its_level_declared_but_not_in_effect() {
+    let mut seen = abandoned("");
+    assert!(strata_operator::tables::catalog(&seen).feature_level < FeatureLevel::NEW_ARCHIVES);
+    assert!(begins(&seen, &[]));
+    seen.reports.values_mut().for_each(|report| report.stored_level = FeatureLevel::NEW_ARCHIVES);
+    assert!(begins(&seen, &[]), "the raise is agreed, and waits for the lost bucket");
+    seen.cluster.spec.feature_level = Some(1);
+    assert!(!begins(&seen, &[]));
 }
 
 #[test]

@@ -77,6 +77,8 @@ pub(crate) struct Kubernetes {
     template: u64,
     /// The first template with a bucket; none while the manifest has no archive.
     archive_template: Option<u64>,
+    /// The feature level that people have put into the manifest. It stays when the manifest is applied again.
+    raised_level: Option<i32>,
     /// The pods, by the place of their node.
     pods: Vec<PodObject>,
     next_pod: u64,
@@ -155,6 +157,7 @@ impl Kubernetes {
             stale_until: 0,
             template: 0,
             archive_template: (options.store.is_some() && options.adds_archive_micros.is_none()).then_some(0),
+            raised_level: None,
             pods: Vec::new(),
             next_pod: 0,
             sizes: BTreeMap::new(),
@@ -169,6 +172,7 @@ impl Kubernetes {
         self.next_uid += 1;
         let mut cluster = declared(options, zones, self.next_uid);
         cluster.spec.archive = self.archive_template.map(|_| archive());
+        cluster.spec.feature_level = self.raised_level;
         self.keep(cluster);
     }
 
@@ -191,7 +195,8 @@ impl Kubernetes {
         let mut cluster = self.cluster().clone();
         let abandon = cluster.status.as_ref().and_then(|status| status.incarnation.clone());
         cluster.spec.archive = Some(Archive { abandon, ..archive() });
-        cluster.spec.feature_level = Some(strata_base::FeatureLevel::NEWEST.0.cast_signed());
+        self.raised_level = Some(FeatureLevel::NEWEST.0.cast_signed());
+        cluster.spec.feature_level = self.raised_level;
         cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
         self.keep(cluster);
     }
@@ -439,7 +444,7 @@ impl LoadRequests {
     /// The manifest with the feature level that is declared now.
     pub(crate) fn with_level(&self, mut cluster: KVCluster, starts_at_newest: bool) -> KVCluster {
         let level = if self.count > 1 { Some(FeatureLevel::NEWEST) } else { (!starts_at_newest).then_some(FeatureLevel::FIRST) };
-        cluster.spec.feature_level = level.map(|level| level.0.cast_signed());
+        cluster.spec.feature_level = cluster.spec.feature_level.max(level.map(|level| level.0.cast_signed()));
         cluster
     }
 }

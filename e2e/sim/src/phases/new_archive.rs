@@ -11,6 +11,7 @@ use crate::{
     workloads::clients,
 };
 use strata_archive::format::layout::Name;
+use strata_base::FeatureLevel;
 
 /// How long nodes take to notice the loss, and their last uploads to land, in microseconds.
 const NOTICED: u64 = 20 * SECOND;
@@ -39,6 +40,9 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
     let begun = sim.run_until(sim.cx.now() + ARCHIVED_BOUND, |sim| sim.cluster.nodes[0].host.is_some() && has_begun(sim))?;
     must_live(begun, || format!("the archive is abandoned, and no new one begins: {}", sim.control.describe()))?;
     sim.cx.queue.after(MILLI, Action::AddArchive);
+    let is_raised =
+        sim.run_until(sim.cx.now() + ARCHIVED_BOUND, |sim| sim.cluster.catalog().feature_level >= FeatureLevel::NEW_ARCHIVES)?;
+    must_live(is_raised, || format!("a new archive has begun, and its feature level takes no effect: {}", sim.control.describe()))?;
     settle::read_back(sim, sim.cx.now())?;
     settle::converge(sim, sim.cx.now())?;
     sim.cx.tell("the new archive is complete");
