@@ -38,6 +38,13 @@ pub(super) fn has_new_term(before: &BTreeMap<ShardId, ArchivedShard>, now: &BTre
     now.iter().any(|(shard, now)| now.term > before.get(shard).and_then(|before| before.term))
 }
 
+/// Whether a plan has failed only because an added archive awaits its first checkpoints, which may take hours.
+pub(super) fn is_beginning(error: &PlanError, shards: &BTreeMap<ShardId, ArchivedShard>) -> bool {
+    // Nothing counts as archived before the first checkpoint is in the bucket.
+    let had_checkpoint = |replica: &ArchivedShard| replica.checkpoint.is_some() && replica.index > 0;
+    matches!(error, PlanError::Unfinished { shard, .. } if !shards.get(shard).is_some_and(had_checkpoint))
+}
+
 /// How far a restore gets.
 #[derive(Clone)]
 pub(super) struct Ends {
@@ -108,7 +115,9 @@ impl CopyCheck {
     }
 
     fn finish(&mut self, now_ms: u64, ends: Result<Ends, PlanError>) {
-        (self.task, self.restorable, self.problem) = (None, BTreeMap::new(), ends.as_ref().err().map(ToString::to_string));
+        let is_early = ends.as_ref().is_err_and(|error| is_beginning(error, &self.shards));
+        let problem = ends.as_ref().err().filter(|_| !is_early).map(ToString::to_string);
+        (self.task, self.restorable, self.problem) = (None, BTreeMap::new(), problem);
         let mut is_whole = ends.is_ok();
         if let Ok(ends) = ends {
             for (shard, replica) in &self.shards {
@@ -121,7 +130,7 @@ impl CopyCheck {
         }
         self.repair_ms = self.problem.is_some().then_some(self.repair_ms.unwrap_or(now_ms + COPY_REPAIR_MS));
         self.whole_since_ms = is_whole.then_some(self.whole_since_ms.unwrap_or(now_ms));
-        let pause_ms = if self.problem.is_some() { COPY_RETRY_MS } else { COPY_PERIOD_MS };
+        let pause_ms = if is_early || self.problem.is_some() { COPY_RETRY_MS } else { COPY_PERIOD_MS };
         self.due_ms = now_ms + pause_ms.max(COPY_PAUSE_FACTOR * now_ms.saturating_sub(self.begun_ms));
     }
 
@@ -205,6 +214,7 @@ pub(super) async fn read_ends(
 pub(super) mod tests {
     use super::*;
     use crate::{
+        Cut,
         format::{
             documents::{CheckpointDocument, Document},
             segment::SegmentWriter,
@@ -322,6 +332,16 @@ pub(super) mod tests {
         assert_eq!(check.problem(), Some(format!("{} is missing", layout().key(SEGMENT)).as_str()));
         world.put(SEGMENT, "".into());
         assert_eq!(run(&mut check, &world, COPY_RETRY_MS, 30, Some(3)), Some(3));
+    }
+
+    #[test]
+    fn a_new_archive_confirms_nothing_before_its_first_checkpoint_and_has_no_hole() {
+        let (mut check, world) = (CopyCheck::default(), World::new(&[(1, None)]));
+        world.put_cluster_from(1, None, Cut { index: 0, ..cut(0, 5) }, &[1], &[(SHARD.0, None, Vec::new())]);
+        assert_eq!((run(&mut check, &world, 0, 0, Some(3)), check.problem()), (None, None));
+        assert_eq!((run(&mut check, &world, COPY_RETRY_MS, 10, Some(3)), check.problem().is_some()), (None, true), "it has counted");
+        world.put_checkpoint(1, SHARD.0, 0, cut(0, 10));
+        assert_eq!(run(&mut check, &world, 2 * COPY_RETRY_MS, 10, Some(3)), Some(3));
     }
 
     #[test]

@@ -7,7 +7,7 @@
 //! in each term, and from then on no log may get shorter.
 
 use super::{
-    copy::{ArchivedShard, has_new_term, read_ends},
+    copy::{ArchivedShard, has_new_term, is_beginning, read_ends},
     files::Files,
 };
 use crate::{
@@ -19,7 +19,6 @@ use crate::{
     },
     limits::{CLOCK_ERROR_MS, COPY_PATIENCE_MS, LIVES_MARGIN_MS, VERIFY_PASSES_MAX, WATCH_MS_PER_REQUEST, WATCH_PERIOD_MS},
     read::survey::{Source, Survey},
-    restore::PlanError,
     task::{Client, Task},
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -123,19 +122,11 @@ async fn search(client: Client, at: ParentReference, shards: Shards, earlier: Op
     for _ in 0..VERIFY_PASSES_MAX {
         match read_ends(client.clone(), at.clone(), BTreeSet::new(), None).await {
             Ok(ends) if ends.problem(&shards).is_none() => return Finding { inventory, has_hole: false },
-            // The first checkpoints of an added archive may take hours.
-            Err(PlanError::Unfinished { shard, .. }) if !shards.get(&shard).is_some_and(had_checkpoint) => {
-                return Finding { inventory: None, has_hole: false };
-            }
+            Err(error) if is_beginning(&error, &shards) => return Finding { inventory: None, has_hole: false },
             _ => {}
         }
     }
     Finding { inventory: None, has_hole: true }
-}
-
-/// In an added archive, nothing counts as archived before the first checkpoint is in the bucket.
-fn had_checkpoint(replica: &ArchivedShard) -> bool {
-    replica.checkpoint.is_some() && replica.index > 0
 }
 
 /// Lists the files of the shards' newest checkpoints, and the log since the oldest of these. None if anything may be missing.
