@@ -55,7 +55,7 @@ pub struct Archive {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
     pub abandon: Option<String>,
-    /// Lets `abandon` go ahead in a cluster with tiering although no cold values were copied to `path`. They cannot be read afterwards.
+    /// Gives up the cold values that were not copied to `path`. They cannot be read afterwards. Set it no later than `abandon`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub abandon_cold_values: Option<bool>,
     /// Each hold pauses the cleanup of the archive until it expires. Declare one for a clone in another namespace or Kubernetes cluster:

@@ -121,6 +121,11 @@ pub(super) fn document(seen: &Observation, life: &Life, epoch: ArchiveEpoch) -> 
     document.tables.extend(catalog.tables.iter().map(|table| table_document(table, now_ms)));
     document.raise_level(catalog.feature_level);
     document.set_archive_epoch(epoch);
+    if !epoch.is_first() && abandon::accepts_cold_loss(seen) {
+        // After clocks were set back, a shard's last write may lie ahead of them.
+        let writes_ms = life::ours(seen, life).flat_map(|(_, report)| &report.shards).map(|held| held.hlc.millis());
+        document.abandon_cold_values(writes_ms.fold(now_ms, u64::max));
+    }
     Some(document)
 }
 

@@ -7,7 +7,7 @@ use strata_archive::format::{
     documents::{ClusterDocument, Document},
     layout::{Layout, LifeId, Name, ObjectId},
 };
-use strata_base::{ArchiveEpoch, FeatureLevel, ShardId};
+use strata_base::{ArchiveEpoch, FeatureLevel, Hlc, ShardId};
 use strata_node_api::{ShardRole, Survivor};
 use strata_operator::{
     bucket::{Ask, Finding, Inquiry, Question},
@@ -36,12 +36,19 @@ pub fn in_epoch(seen: &Observation, second: u32) -> Observation {
 
 /// Whether a new archive begins if the path holds these objects.
 fn begins(seen: &Observation, names: &[Name]) -> bool {
+    first_document(seen, names).is_some()
+}
+
+fn first_document(seen: &Observation, names: &[Name]) -> Option<ClusterDocument> {
     let (mut seen, layout) = (seen.clone(), Layout::new("shop/orders").expect("it is a path"));
     let ask = Ask::Remains { incarnation: seen.state().expect("it has begun").incarnation };
     let keys = names.iter().map(|name| layout.key(*name)).collect();
     let found = Finding { read_at: seen.now, owner: None, plan: None, document: None, keys };
     seen.answers.insert(Question { store: "s3".to_owned(), path: layout.path().to_owned(), ask }, Inquiry::Found(Arc::new(found)));
-    decide(&seen).acts.iter().any(|act| matches!(act, Act::Persist(state) if state.plan.adding))
+    decide(&seen).acts.iter().find_map(|act| match act {
+        Act::Persist(state) if state.plan.adding => ClusterDocument::decode(state.plan.document.as_ref()?.as_bytes()).ok(),
+        _ => None,
+    })
 }
 
 #[test]
@@ -120,6 +127,16 @@ fn cold_values_must_be_copied_or_given_up_also_without_spec_tiering() {
         assert!(begins(&seen, &[Name::Segment(incarnation, ShardId(1), 0, ObjectId(1))]));
         seen.cluster.spec.archive.as_mut().expect("it has one").abandon_cold_values = Some(true);
         assert!(begins(&seen, &[]));
+    }
+}
+
+#[test]
+fn a_new_archive_records_an_accepted_loss_of_cold_values_up_to_the_last_write() {
+    let (mut seen, ahead_ms) = (abandoned(""), 1_800_000_000_000);
+    seen.reports.values_mut().flat_map(|report| &mut report.shards).for_each(|held| held.hlc = Hlc::from_millis(ahead_ms));
+    for is_accepted in [false, true] {
+        seen.cluster.spec.archive.as_mut().expect("it has one").abandon_cold_values = Some(is_accepted);
+        assert_eq!(first_document(&seen, &[]).expect("it begins").cold_abandoned_ms(), is_accepted.then_some(ahead_ms));
     }
 }
 

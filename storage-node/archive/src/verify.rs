@@ -20,6 +20,7 @@ mod walk;
 mod watch;
 
 pub use copy::{ArchivedShard, CopyCheck};
+pub use files::{AbandonedSegments, DatedRowDecoder};
 pub use segments::{RowDecoder, SEGMENTS_FILE, SegmentRow};
 pub use watch::HoleWatch;
 

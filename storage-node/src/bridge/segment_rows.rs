@@ -57,6 +57,12 @@ fn of_frame(frame: &[u8]) -> Option<SegmentRow> {
     row(u32::from_be_bytes(*number), value)
 }
 
+/// The row in a frame of a checkpoint's file, and when its segment was attached.
+pub(crate) fn dated_row(frame: &[u8]) -> Option<(SegmentRow, Hlc)> {
+    let (number, value) = frame.split_first_chunk()?;
+    Some((row(u32::from_be_bytes(*number), value)?, Segment::decode(value)?.attached))
+}
+
 /// None for a segment below another path.
 fn row(number: u32, value: &[u8]) -> Option<SegmentRow> {
     let segment = Segment::decode(value).filter(|segment| segment.origin.is_empty())?;

@@ -136,6 +136,15 @@ pub enum HostEvent {
     HoleChanged(Option<String>),
     /// A search for holes in the bucket was given up, since its requests kept failing with this error.
     HoleSearchFailed(String),
+    /// A new archive lacks segments whose loss a person has accepted.
+    ColdValuesAbandoned {
+        /// The shard that needs them.
+        shard: ShardId,
+        /// Their number.
+        count: u64,
+        /// The key of one of them.
+        key: String,
+    },
     /// The log took long to sync, so that writes waited.
     SlowDisk {
         /// The longest time since this was told last, in microseconds.
@@ -166,6 +175,7 @@ impl HostEvent {
             | HostEvent::RepairFailed { shard, .. }
             | HostEvent::ReplicaRepaired { shard }
             | HostEvent::ReplicaStopped { shard, .. }
+            | HostEvent::ColdValuesAbandoned { shard, .. }
             | HostEvent::CopyOutrun { shard, .. } => (Some(*shard), None, None),
             HostEvent::SnapshotSent { shard, store } => (Some(*shard), None, Some(*store)),
             HostEvent::CatalogChanged(_)
@@ -186,6 +196,7 @@ impl HostEvent {
                 | HostEvent::CopyOutrun { .. }
                 | HostEvent::SlowDisk { .. }
                 | HostEvent::FenceChanged(Some(_))
+                | HostEvent::ColdValuesAbandoned { .. }
                 | HostEvent::HoleChanged(Some(_))
                 | HostEvent::HoleSearchFailed(_)
         )
@@ -225,6 +236,11 @@ impl fmt::Display for HostEvent {
             HostEvent::FenceChanged(None) => out.write_str("no longer fenced: writes are accepted again"),
             HostEvent::HoleChanged(Some(problem)) => out.write_str(problem),
             HostEvent::HoleChanged(None) => out.write_str("the bucket no longer has a hole in the shards that this node leads"),
+            HostEvent::ColdValuesAbandoned { shard, count, key } => write!(
+                out,
+                "shard {shard} has lost {count} of its segments with the abandoned archive, such as {key}; `strata-node verify-bucket` \
+                 lists them. Reads of their cold values fail with COLDUNAVAILABLE: delete or overwrite those keys"
+            ),
             HostEvent::HoleSearchFailed(cause) => write!(
                 out,
                 "cannot search the bucket for holes, so lost objects go unnoticed: {cause}; check that the store answers, and that the \

@@ -139,14 +139,18 @@ fn check_path(seen: &Observation, keys: &[String]) -> Result<(), Held> {
             format!("the path holds an archive or a part of one, such as {key}; remove the field, and set it again with an empty path");
         return Err(Held::Refused(ErrorClass::BucketInUse, message));
     }
-    let accepts_loss = seen.cluster.spec.archive.as_ref().is_some_and(|archive| archive.abandon_cold_values == Some(true));
-    if (seen.cluster.spec.tiering.is_some() || last_cold_values(seen).is_some()) && segments.is_empty() && !accepts_loss {
+    if (seen.cluster.spec.tiering.is_some() || last_cold_values(seen).is_some()) && segments.is_empty() && !accepts_cold_loss(seen) {
         let message = format!(
             "cold values are only in the old archive; copy its folders */seg/ to {path}, or set spec.archive.abandonColdValues if there are none left"
         );
         return Err(Held::Refused(ErrorClass::ReferenceMissing, message));
     }
     Ok(())
+}
+
+/// Whether the user gives up the cold values that the new path lacks.
+pub(crate) fn accepts_cold_loss(seen: &Observation) -> bool {
+    seen.cluster.spec.archive.as_ref().is_some_and(|archive| archive.abandon_cold_values == Some(true))
 }
 
 /// Cold values outlast `spec.tiering`, and a restore inherits them.

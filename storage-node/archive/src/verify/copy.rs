@@ -3,12 +3,10 @@
 //! A copy of a path that is being written can have the end of a log, and lack earlier objects or the files of a checkpoint. So the check plans a
 //! restore of the latest state. A result holds for one term of a shard, since the leader in between may have used the old store.
 //!
-//! It also looks for segments: new checkpoints bridge every other hole, and would hide that the copy lacks cold values.
+//! It also looks for segments: new checkpoints bridge every other hole, and would hide that the copy lacks cold values. Those that were
+//! given up with an abandoned archive are only named.
 
-use super::{
-    RowDecoder,
-    files::{Files, Losses},
-};
+use super::files::{AbandonedSegments, DatedRowDecoder, Files, Losses};
 use crate::{
     Answered, Call, CallId,
     format::{
@@ -89,11 +87,13 @@ pub struct CopyCheck {
     whole_bases: BTreeSet<Name>,
     files_due_ms: u64,
     lost_files: BTreeSet<ObjectId>,
+    /// None once they were taken.
+    abandoned: BTreeMap<ShardId, Option<AbandonedSegments>>,
 }
 
 impl CopyCheck {
     /// Begins a check if one is due, or a shard is led in a new term.
-    pub fn begin_if_due(&mut self, now_ms: u64, at: ParentReference, shards: BTreeMap<ShardId, ArchivedShard>, decoder: RowDecoder) {
+    pub fn begin_if_due(&mut self, now_ms: u64, at: ParentReference, shards: BTreeMap<ShardId, ArchivedShard>, decoder: DatedRowDecoder) {
         if self.task.is_none() && (has_new_term(&self.shards, &shards) || self.due_ms <= now_ms) {
             if self.files_due_ms <= now_ms {
                 (self.whole_bases, self.files_due_ms) = (BTreeSet::new(), now_ms + WATCH_PERIOD_MS);
@@ -127,6 +127,9 @@ impl CopyCheck {
             }
             self.problem = ends.problem(&self.shards);
             (self.whole_bases, self.lost_files) = (ends.whole_bases, ends.losses.files);
+            for (shard, segments) in ends.losses.abandoned {
+                self.abandoned.entry(shard).or_insert(Some(segments));
+            }
         }
         self.repair_ms = self.problem.is_some().then_some(self.repair_ms.unwrap_or(now_ms + COPY_REPAIR_MS));
         self.whole_since_ms = is_whole.then_some(self.whole_since_ms.unwrap_or(now_ms));
@@ -160,6 +163,12 @@ impl CopyCheck {
         self.repair_ms.take_if(|due_ms| *due_ms <= now_ms).is_some()
     }
 
+    /// The accepted losses of this node's shards. Each shard is returned once.
+    pub fn take_abandoned(&mut self) -> Vec<(ShardId, AbandonedSegments)> {
+        let own = self.abandoned.iter_mut().filter(|(shard, _)| self.shards.contains_key(*shard));
+        own.filter_map(|(shard, segments)| Some((*shard, segments.take()?))).collect()
+    }
+
     /// Whether the next checkpoint must upload this file again.
     pub fn is_lost(&self, file: &FileDocument) -> bool {
         self.lost_files.contains(&file.object)
@@ -181,11 +190,12 @@ pub(super) async fn read_ends(
     client: Client,
     at: ParentReference,
     known: BTreeSet<Name>,
-    decoder: Option<RowDecoder>,
+    decoder: Option<DatedRowDecoder>,
 ) -> Result<Ends, PlanError> {
     let options = Options { incarnation: Some(at.incarnation), omits_files: true, ..Options::default() };
     let lineage = read_lineage(&client, at.place.clone(), at.path.clone()).await;
-    let floor_ms = lineage.incarnations.get(&at).and_then(|found| found.newest()).map_or(0, |newest| newest.floor_ms());
+    let newest = lineage.incarnations.get(&at).and_then(|found| found.newest());
+    let (floor_ms, abandoned_ms) = newest.map_or((0, None), |newest| (newest.floor_ms(), newest.cold_abandoned_ms()));
     let plan = read_and_plan(&client, lineage, &Target::Latest, &options).await?;
     let (mut files, mut bases) = (Files::default(), BTreeMap::new());
     for shard in &plan.shards {
@@ -201,7 +211,7 @@ pub(super) async fn read_ends(
         // Retention may have deleted a segment that was detached after an older checkpoint.
         let decoder = decoder.filter(|_| *place == at && floor_ms <= base.at.hlc.millis());
         if let Some(decoder) = decoder {
-            files.add_segments(&source, &document, decoder).await;
+            files.add_segments(&source, &document, decoder, abandoned_ms).await;
         }
     }
     let losses = files.losses(&client).await;
@@ -216,7 +226,7 @@ pub(super) mod tests {
     use crate::{
         Cut,
         format::{
-            documents::{CheckpointDocument, Document},
+            documents::{CheckpointDocument, ClusterDocument, Document},
             segment::SegmentWriter,
         },
         limits::WANTED_OBJECTS_MAX,
@@ -228,11 +238,8 @@ pub(super) mod tests {
 
     pub(crate) const SHARD: ShardId = ShardId(7);
     const SEGMENT: Name = Name::Segment(INCARNATION, SHARD, 0, ObjectId(1));
-    const DECODER: RowDecoder = RowDecoder {
-        hlc_of: |_| None,
-        of_entry: |_| Vec::new(),
-        of_frame: |_| Some(SegmentRow { name: SEGMENT, size: 9, detached: Hlc::ZERO }),
-    };
+    const ATTACHED_MS: u64 = 5;
+    const DECODER: DatedRowDecoder = |_| Some((SegmentRow { name: SEGMENT, size: 9, detached: Hlc::ZERO }, Hlc::from_millis(ATTACHED_MS)));
 
     /// A checkpoint, and the log of two leaders up to entry 30.
     pub(crate) fn whole() -> World {
@@ -319,15 +326,38 @@ pub(super) mod tests {
         assert_eq!(files.iter().filter(|file| check.is_lost(file)).collect::<Vec<_>>(), lost);
     }
 
-    #[test]
-    fn a_new_checkpoint_does_not_hide_a_lost_segment_until_a_person_accepts_the_loss() {
-        let (mut check, world, mut writer) = (CopyCheck::default(), whole(), SegmentWriter::default());
+    fn lacking_a_segment() -> World {
+        let (world, mut writer) = (whole(), SegmentWriter::default());
         let _place = writer.add(b"row");
         let rows = writer.finish();
         let file = FileDocument { name: SEGMENTS_FILE.into(), object: ObjectId(2), size: rows.len() as u64, crc32: 0 };
         world.put(Name::File(INCARNATION, file.object, file.kind()), rows);
         let document = CheckpointDocument { files: vec![file], ..world.put_checkpoint(1, SHARD.0, 1, cut(0, 30)) };
         world.put(Name::Checkpoint(INCARNATION, SHARD, 1), document.encode());
+        world
+    }
+
+    #[test]
+    fn a_segment_that_was_abandoned_is_named_once_and_a_later_one_is_a_hole() {
+        for (until_ms, is_abandoned) in [(ATTACHED_MS, true), (ATTACHED_MS - 1, false)] {
+            let (mut check, world) = (CopyCheck::default(), lacking_a_segment());
+            world.bucket.tamper(&layout().key(Name::Cluster(INCARNATION, 0)), |bytes| {
+                let mut first = ClusterDocument::decode(&bytes?).ok()?;
+                first.abandon_cold_values(until_ms);
+                assert_eq!(first.settings["coldAbandonedMs"], until_ms, "this is a stored format");
+                Some(first.encode())
+            });
+            let mut named = is_abandoned.then(|| (SHARD, AbandonedSegments { count: 1, key: layout().key(SEGMENT) }));
+            for now_ms in [0, WATCH_PERIOD_MS] {
+                assert_eq!(run(&mut check, &world, now_ms, 30, Some(3)), is_abandoned.then_some(3));
+                assert_eq!((check.problem().is_none(), check.take_abandoned()), (is_abandoned, Vec::from_iter(named.take())));
+            }
+        }
+    }
+
+    #[test]
+    fn a_new_checkpoint_does_not_hide_a_lost_segment_until_a_person_accepts_the_loss() {
+        let (mut check, world) = (CopyCheck::default(), lacking_a_segment());
         assert_eq!(run(&mut check, &world, 0, 30, Some(3)), None);
         assert_eq!(check.problem(), Some(format!("{} is missing", layout().key(SEGMENT)).as_str()));
         world.put(SEGMENT, "".into());

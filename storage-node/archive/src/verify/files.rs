@@ -1,6 +1,6 @@
 //! Looks for the files and segments of checkpoints, by lists where that is cheaper than a read for each.
 
-use super::{RowDecoder, SEGMENTS_FILE, SegmentRow};
+use super::{SEGMENTS_FILE, SegmentRow};
 use crate::{
     Place,
     format::{
@@ -17,10 +17,24 @@ use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Hlc, ShardId};
 
+/// Reads a frame of [`SEGMENTS_FILE`]: the row, and when its segment was attached.
+pub type DatedRowDecoder = fn(&[u8]) -> Option<(SegmentRow, Hlc)>;
+
+/// The missing segments of a shard whose loss a person accepted when the archive began.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AbandonedSegments {
+    /// Their number.
+    pub count: u64,
+    /// The key of one of them.
+    pub key: String,
+}
+
 struct Wanted {
     shard: ShardId,
     /// With its size. None for a segment, which may have any size: a person accepts its loss by an empty file.
     file: Option<(ObjectId, u64)>,
+    /// Whether its loss is accepted already.
+    is_abandoned: bool,
 }
 
 impl Wanted {
@@ -36,6 +50,20 @@ pub(super) struct Losses {
     pub(super) files: BTreeSet<ObjectId>,
     /// Whose checkpoints need them.
     pub(super) shards: BTreeSet<ShardId>,
+    /// The other fields leave these out.
+    pub(super) abandoned: BTreeMap<ShardId, AbandonedSegments>,
+}
+
+impl Losses {
+    fn add(&mut self, key: &str, wanted: &Wanted) {
+        if wanted.is_abandoned {
+            self.abandoned.entry(wanted.shard).or_insert_with(|| AbandonedSegments { count: 0, key: key.to_owned() }).count += 1;
+            return;
+        }
+        self.first_key.get_or_insert_with(|| key.to_owned());
+        self.files.extend(wanted.file.map(|(object, _)| object));
+        self.shards.insert(wanted.shard);
+    }
 }
 
 /// A search in batches, so that its memory does not grow with the cluster.
@@ -51,24 +79,31 @@ impl Files {
     pub(super) async fn add(&mut self, source: &Source, document: &CheckpointDocument) {
         for file in &document.files {
             let name = Name::File(source.at.incarnation, file.object, file.kind());
-            let wanted = Wanted { shard: document.shard, file: Some((file.object, file.size)) };
+            let wanted = Wanted { shard: document.shard, file: Some((file.object, file.size)), is_abandoned: false };
             self.want(source, source.at.path.file_prefix(source.at.incarnation), name, wanted).await;
         }
     }
 
-    /// Adds the segments that were attached at a checkpoint.
-    pub(super) async fn add_segments(&mut self, source: &Source, document: &CheckpointDocument, decoder: RowDecoder) {
+    /// Adds the segments that were attached at a checkpoint. Those from up to `abandoned_ms` may be missing.
+    pub(super) async fn add_segments(
+        &mut self,
+        source: &Source,
+        document: &CheckpointDocument,
+        decoder: DatedRowDecoder,
+        abandoned_ms: Option<u64>,
+    ) {
         let Some(file) = document.files.iter().find(|file| file.name == SEGMENTS_FILE) else { return };
-        let (key, of_frame) = (source.key(Name::File(source.at.incarnation, file.object, file.kind())), decoder.of_frame);
+        let key = source.key(Name::File(source.at.incarnation, file.object, file.kind()));
         let decode = move |response: Response| {
-            segment::frames(&response.into_bytes()).map(|frames| frames.into_iter().filter_map(of_frame).collect::<Vec<SegmentRow>>())
+            segment::frames(&response.into_bytes()).map(|frames| frames.into_iter().filter_map(decoder).collect::<Vec<_>>())
         };
         let rows = source.client.read(&source.at.place, Request::get(key), decode).await.whole().unwrap_or_default();
-        for row in rows {
+        for (row, attached) in rows {
             if let Name::Segment(incarnation, owner, ..) = row.name
                 && row.detached == Hlc::ZERO
             {
-                let wanted = Wanted { shard: document.shard, file: None };
+                let wanted =
+                    Wanted { shard: document.shard, file: None, is_abandoned: abandoned_ms.is_some_and(|ms| attached.millis() <= ms) };
                 self.want(source, source.at.path.segment_prefix(incarnation, owner), row.name, wanted).await;
             }
         }
@@ -98,9 +133,7 @@ impl Files {
                 let answers = join_all(heads).await;
                 for ((key, wanted), answer) in batch.iter().zip(answers) {
                     if !matches!(answer, Some(Response::Size { size }) if wanted.may_have(size)) {
-                        self.losses.first_key.get_or_insert_with(|| key.clone());
-                        self.losses.files.extend(wanted.file.map(|(object, _)| object));
-                        self.losses.shards.insert(wanted.shard);
+                        self.losses.add(key, wanted);
                     }
                 }
             }

@@ -12,6 +12,9 @@ pub(super) const FEATURE_LEVEL: &str = "featureLevel";
 /// The setting that holds the archive epoch, unless that is the first.
 const ARCHIVE_EPOCH: &str = "archiveEpoch";
 
+/// The setting of a new archive that may lack the cold values of the abandoned one.
+const COLD_ABANDONED_MS: &str = "coldAbandonedMs";
+
 /// What a cluster is, as of one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -238,6 +241,17 @@ impl ClusterDocument {
             self.settings.insert(ARCHIVE_EPOCH.to_owned(), epoch.0.into());
             self.raise_level(FeatureLevel::NEW_ARCHIVES);
         }
+    }
+
+    /// A person has accepted the loss of the segments that were attached up to this time, in milliseconds since the Unix epoch.
+    pub fn cold_abandoned_ms(&self) -> Option<u64> {
+        self.settings.get(COLD_ABANDONED_MS)?.as_u64()
+    }
+
+    /// Records that in the first document of a new archive.
+    pub fn abandon_cold_values(&mut self, until_ms: u64) {
+        self.settings.insert(COLD_ABANDONED_MS.to_owned(), until_ms.into());
+        self.raise_level(FeatureLevel::NEW_ARCHIVES);
     }
 
     /// The level that a build needs to read the archive.

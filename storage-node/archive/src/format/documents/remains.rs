@@ -79,6 +79,12 @@ mod tests {
     }
 
     #[test]
+    fn the_fixture_with_abandoned_cold_values_opens() {
+        let document = ClusterDocument::decode(include_bytes!("../../../testdata/format/v1/cluster_cold_abandoned.json"));
+        assert_eq!(document.expect("it opens").cold_abandoned_ms(), Some(1_700_000_000_000));
+    }
+
+    #[test]
     fn the_fixture_with_an_earlier_incarnation_opens() {
         let fixture = include_bytes!("../../../testdata/format/v1/cluster_earlier.json");
         let document = ClusterDocument::decode(fixture).expect("it opens");

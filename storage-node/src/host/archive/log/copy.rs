@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use strata_archive::{
     Answered, CallId,
     format::documents::ParentReference,
-    verify::{ArchivedShard, CopyCheck},
+    verify::{AbandonedSegments, ArchivedShard, CopyCheck},
 };
 use strata_base::ShardId;
 
@@ -58,7 +58,7 @@ impl Archiver {
                 cx.propose(*shard, Proposal::Stamp);
             }
         }
-        check.begin_if_due(now_ms, at, shards, segment_rows::DECODER);
+        check.begin_if_due(now_ms, at, shards, segment_rows::dated_row);
         let attempt = *attempt;
         self.step_copy_check(cx, attempt, None);
     }
@@ -78,6 +78,9 @@ impl Archiver {
     pub(crate) fn step_copy_check<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, answer: Option<(CallId, Answered)>) {
         let Some((_, check)) = self.copy_check.as_mut().filter(|(current, _)| *current == attempt) else { return };
         let calls = check.step(cx.env.now.monotonic_ms, answer);
+        for (shard, AbandonedSegments { count, key }) in check.take_abandoned() {
+            cx.env.effects.push(Effect::Log(HostEvent::ColdValuesAbandoned { shard, count, key }));
+        }
         let has_hole = check.problem().is_some();
         if check.has_result() && has_hole != self.has_hole {
             self.has_hole = has_hole;
