@@ -61,6 +61,11 @@ impl Checkers {
         self.references.check(cluster)
     }
 
+    /// A new archive uses the keys of the old one again.
+    pub(crate) fn forget_archive(&mut self) {
+        self.references = ReferenceChecker::default();
+    }
+
     /// The entries of a shard behind an index are lost with these stores, and others will take their places.
     pub(crate) fn forget_after(&mut self, shard: ShardId, index: u64, lost: &[StoreId]) {
         self.replicas.forget_after(shard, index);

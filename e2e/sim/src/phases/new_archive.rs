@@ -1,6 +1,6 @@
 //! The bucket loses all but its cold values under a running cluster, and people have it begin a new archive. A node misses the beginning.
 
-use super::settle;
+use super::{disasters::work_for, settle};
 use crate::{
     limits::ARCHIVED_BOUND,
     models::bucket::layout,
@@ -16,10 +16,13 @@ use strata_base::FeatureLevel;
 /// How long nodes take to notice the loss, and their last uploads to land, in microseconds.
 const NOTICED: u64 = 20 * SECOND;
 
+/// How long clients work beside the new archive, in microseconds.
+const WORK: u64 = 10 * SECOND;
+
 pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
     let options = &sim.cx.options;
-    // Readers of streams and the backups of retention expect the past to stay.
-    let needs_past = options.streams.is_some() || options.retention_millis.is_some();
+    // Readers of streams expect the past to stay.
+    let needs_past = options.streams.is_some();
     if !options.abandons_archive || needs_past || options.operator.is_none() || sim.cluster.bucket.is_none() {
         return Ok(());
     }
@@ -29,6 +32,9 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
     sim.workloads.clients.close_with(clients::probes(&sim.cluster));
     sim.run_to(sim.cx.now() + NOTICED)?;
     delete(sim, |name| !matches!(name, Name::Segment(..)));
+    sim.cluster.bucket.iter().for_each(|bucket| bucket.store.inner().forget_deleted());
+    sim.control.admin.retention.take_backups();
+    sim.checkers.forget_archive();
 
     sim.crash(0);
     sim.cluster.nodes[0].restart_after(&mut sim.cx, NOTICED);
@@ -46,6 +52,11 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
     settle::read_back(sim, sim.cx.now())?;
     settle::converge(sim, sim.cx.now())?;
     sim.cx.tell("the new archive is complete");
+    if sim.cx.options.retention_millis.is_some() {
+        work_for(sim, WORK)?;
+        settle::read_back(sim, sim.cx.now())?;
+        settle::converge(sim, sim.cx.now())?;
+    }
     Ok(())
 }
 

@@ -4,6 +4,7 @@
 //! seeds from it on. `make sim` plays fresh seeds, and judges each of their histories; `make planted` breaks rules of the nodes, one by one.
 
 mod holes;
+mod new_archive;
 mod quick;
 mod schedules;
 mod walk;

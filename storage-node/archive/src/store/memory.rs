@@ -53,6 +53,11 @@ impl MemoryObjects {
         MemoryObjects { state: Mutex::new(State { objects: objects.clone(), deleted: deleted.clone(), ..State::default() }) }
     }
 
+    /// Keeps what was deleted so far out of [`MemoryObjects::undeleted`].
+    pub fn forget_deleted(&self) {
+        self.state().deleted.clear();
+    }
+
     /// A copy as if nothing had ever been deleted by request.
     pub fn undeleted(&self) -> MemoryObjects {
         let state = self.state();

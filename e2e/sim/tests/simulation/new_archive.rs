@@ -1,0 +1,43 @@
+//! A new archive meets other features.
+
+use strata_e2e::failure::Failure;
+use strata_sim::{Counts, Loss, OperatorTrouble, Options, Run, StoreTrouble};
+
+/// Plays a small cluster without other faults, which begins a new archive and is restored from it.
+fn check(nth: u64, change: impl FnOnce(&mut Options)) -> Result<Counts, Failure> {
+    let is_plain = |of: &Options| of.nodes == 3 && of.replicas == 3 && of.splits.is_none() && !of.skew_stays;
+    let drawn =
+        (1..1_000).map(|seed| Run::by_operators(seed, true, None)).find(|run| is_plain(&run.options)).expect("some seeds are plain");
+    let mut options = Options {
+        shards: 2,
+        clients: 3,
+        think_micros: 65_536,
+        trouble_micros: 12_000_000,
+        log_bytes: 4_096,
+        rates_percent: vec![100; 3],
+        time_is_sound: true,
+        store: Some(StoreTrouble::default()),
+        operator: Some(OperatorTrouble::default()),
+        is_lost_amid: false,
+        archive_bound: None,
+        command_bound: None,
+        retention_millis: None,
+        has_table: false,
+        starts_at_newest_level: true,
+        adds_archive_micros: None,
+        abandons_archive: true,
+        disaster: None,
+        ..drawn.options.clone()
+    };
+    change(&mut options);
+    let (outcome, journal) = Run { options, faults: Vec::new(), losses: vec![Loss::default()], ..drawn }.nth(nth).play_and_tell();
+    let counts = outcome.map_err(|violation| Failure::broken(format!("run {nth}: {violation}\n{journal}")))?.counts;
+    let is_complete = journal.contains("the archive that was added is complete") && counts.restores > 0;
+    Failure::unless(is_complete, || format!("run {nth} has skipped a phase: {counts:?}"))?;
+    Ok(counts)
+}
+
+#[test]
+fn a_new_archive_is_trimmed_and_keeps_its_backups() -> Result<(), Failure> {
+    check(0, |options| options.retention_millis = Some(2_000)).map(drop)
+}
