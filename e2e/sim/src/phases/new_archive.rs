@@ -21,9 +21,7 @@ const WORK: u64 = 10 * SECOND;
 
 pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
     let options = &sim.cx.options;
-    // Readers of streams expect the past to stay.
-    let needs_past = options.streams.is_some();
-    if !options.abandons_archive || needs_past || options.operator.is_none() || sim.cluster.bucket.is_none() {
+    if !options.abandons_archive || options.operator.is_none() || sim.cluster.bucket.is_none() {
         return Ok(());
     }
     sim.cx.tell("the bucket is emptied");
@@ -52,12 +50,12 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
     settle::read_back(sim, sim.cx.now())?;
     settle::converge(sim, sim.cx.now())?;
     sim.cx.tell("the new archive is complete");
-    if sim.cx.options.retention_millis.is_some() {
+    if sim.cx.options.retention_millis.is_some() || sim.cx.options.streams.is_some() {
         work_for(sim, WORK)?;
         settle::read_back(sim, sim.cx.now())?;
         settle::converge(sim, sim.cx.now())?;
     }
-    Ok(())
+    settle::drain_streams(sim)
 }
 
 fn delete(sim: &Simulation, is_lost: impl Fn(Name) -> bool) {

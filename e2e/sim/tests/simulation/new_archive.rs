@@ -1,7 +1,7 @@
 //! A new archive meets other features.
 
 use strata_e2e::failure::Failure;
-use strata_sim::{Counts, Loss, OperatorTrouble, Options, Run, StoreTrouble};
+use strata_sim::{Counts, Loss, OperatorTrouble, Options, Run, StoreTrouble, StreamOptions};
 
 /// Plays a small cluster without other faults, which begins a new archive and is restored from it.
 fn check(nth: u64, change: impl FnOnce(&mut Options)) -> Result<Counts, Failure> {
@@ -40,4 +40,10 @@ fn check(nth: u64, change: impl FnOnce(&mut Options)) -> Result<Counts, Failure>
 #[test]
 fn a_new_archive_is_trimmed_and_keeps_its_backups() -> Result<(), Failure> {
     check(0, |options| options.retention_millis = Some(2_000)).map(drop)
+}
+
+#[test]
+fn consumers_go_on_in_a_new_archive_or_hear_that_their_changes_are_lost() -> Result<(), Failure> {
+    let counts = check(0, |options| options.streams = Some(StreamOptions { pair: None, flushes_all: false }))?;
+    Failure::unless(counts.streams.events > 0, || "no consumer got an event".to_owned())
 }
