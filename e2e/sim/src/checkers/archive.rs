@@ -6,6 +6,7 @@ use crate::{
         cluster::Cluster,
     },
     runtime::Context,
+    schedule::fault::Disaster,
     violation::{Check, Violation},
 };
 use std::collections::BTreeSet;
@@ -96,8 +97,12 @@ pub(super) fn check_cuts(cx: &Context, cluster: &Cluster) -> Result<(), Violatio
 }
 
 /// A recovered shard promises nothing that a restore would overlook.
-pub(super) fn check_fork(cluster: &Cluster, replica: &ShardReport) -> Result<(), Violation> {
+pub(super) fn check_fork(cx: &Context, cluster: &Cluster, replica: &ShardReport) -> Result<(), Violation> {
     let (Some(bucket), Some(archive), false) = (&cluster.bucket, &replica.archive, replica.recoveries.is_empty()) else { return Ok(()) };
+    // A survivor that went on before a new archive was published had nothing to fork.
+    if cx.options.disaster == Some(Disaster::ArchiveLost) && replica.recoveries.iter().all(|recovery| recovery.fork.is_none()) {
+        return Ok(());
+    }
     let newest = newest_document(bucket.store.inner(), bucket.first.incarnation);
     if archive.recovery_latest_millis > 0 && newest.is_some_and(|newest| newest.shard(replica.shard).is_some_and(|of| of.forks.is_empty()))
     {

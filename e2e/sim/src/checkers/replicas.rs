@@ -91,7 +91,7 @@ impl ReplicaChecker {
             let (ordinal, term) = (cluster.shards.iter().position(|(led, _)| *led == shard), replica.term);
             cx.tell(format!("node {node} leads shard {} in term {term}", ordinal.unwrap_or_default()));
         }
-        archive::check_fork(cluster, replica)?;
+        archive::check_fork(cx, cluster, replica)?;
         if let Some(told) = replica.comparison.clone() {
             self.hear(shard, node, told)?;
         }

@@ -6,7 +6,7 @@
 
 mod amid_split;
 
-use super::settle;
+use super::{new_archive, settle};
 use crate::{
     checkers::convergence,
     limits::REPAIRED_BOUND,
@@ -72,6 +72,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
         let micros = sim.cx.rng.admin.u64(..5 * SECOND);
         sim.cluster.nodes[*node].restart_after(&mut sim.cx, micros);
     }
+    new_archive::begin_without_quorum(sim)?;
     let is_recovered = |sim: &Simulation| recoveries(sim).len() >= kept.len();
     must_live(sim.run_until(deadline, |sim| is_recovered(sim) || is_unconnected(&sim.cluster))?, || {
         format!("the recovery does not end: {}; {}", sim.control.describe(), sim.cluster.describe_replicas())
@@ -102,6 +103,7 @@ fn destroy(sim: &mut Simulation) -> Result<Vec<(usize, StoreId)>, Violation> {
         return amid_split::destroy(sim, stage);
     }
     let_operators_split(sim)?;
+    new_archive::lose_before_quorum(sim)?;
     let is_in_turn = sim.cx.options.disaster == Some(Disaster::ShardLost) && sim.cluster.catalog().splits.is_empty();
     if is_in_turn { destroy_in_turn(sim) } else { work_and_destroy(sim) }
 }

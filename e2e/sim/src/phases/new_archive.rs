@@ -5,6 +5,7 @@ use crate::{
     limits::ARCHIVED_BOUND,
     models::bucket::layout,
     runtime::action::Action,
+    schedule::fault::Disaster,
     simulation::Simulation,
     time::{EPOCH_MILLIS, MILLI, SECOND},
     violation::{Violation, must_live},
@@ -24,26 +25,12 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
     if !options.abandons_archive || options.operator.is_none() || sim.cluster.bucket.is_none() {
         return Ok(());
     }
-    sim.cx.tell("the bucket is emptied");
-    (sim.cluster.archive.added_ms, sim.cluster.archive.is_whole) = (Some(EPOCH_MILLIS + sim.cx.now() / MILLI), false);
-    delete(sim, |name| matches!(name, Name::Owner | Name::Cluster(..)));
-    sim.workloads.clients.close_with(clients::probes(&sim.cluster));
-    sim.run_to(sim.cx.now() + NOTICED)?;
-    delete(sim, |name| !matches!(name, Name::Segment(..)));
-    sim.cluster.bucket.iter().for_each(|bucket| bucket.store.inner().forget_deleted());
-    sim.control.admin.retention.take_backups();
-    sim.checkers.forget_archive();
-
+    empty_bucket(sim)?;
     sim.crash(0);
     sim.cluster.nodes[0].restart_after(&mut sim.cx, NOTICED);
-    if let Some(operators) = &mut sim.control.operators {
-        operators.abandon_archive(&sim.cx);
-    }
     let has_begun =
         |sim: &Simulation| sim.cluster.nodes.iter().all(|node| node.host.is_none() || !node.disk.identity.archive_epoch.is_first());
-    let begun = sim.run_until(sim.cx.now() + ARCHIVED_BOUND, |sim| sim.cluster.nodes[0].host.is_some() && has_begun(sim))?;
-    must_live(begun, || format!("the archive is abandoned, and no new one begins: {}", sim.control.describe()))?;
-    sim.cx.queue.after(MILLI, Action::AddArchive);
+    abandon(sim, |sim| sim.cluster.nodes[0].host.is_some() && has_begun(sim))?;
     let is_raised =
         sim.run_until(sim.cx.now() + ARCHIVED_BOUND, |sim| sim.cluster.catalog().feature_level >= FeatureLevel::NEW_ARCHIVES)?;
     must_live(is_raised, || format!("a new archive has begun, and its feature level takes no effect: {}", sim.control.describe()))?;
@@ -56,6 +43,44 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
         settle::converge(sim, sim.cx.now())?;
     }
     settle::drain_streams(sim)
+}
+
+/// The first half of [`Disaster::ArchiveLost`].
+pub(super) fn lose_before_quorum(sim: &mut Simulation) -> Result<(), Violation> {
+    if sim.cx.options.disaster == Some(Disaster::ArchiveLost) { empty_bucket(sim) } else { Ok(()) }
+}
+
+/// Its second half, once the lost stores are banned.
+pub(super) fn begin_without_quorum(sim: &mut Simulation) -> Result<(), Violation> {
+    if sim.cx.options.disaster != Some(Disaster::ArchiveLost) {
+        return Ok(());
+    }
+    abandon(sim, |sim| sim.cluster.nodes.iter().any(|node| !node.disk.identity.archive_epoch.is_first()))
+}
+
+/// The bucket loses all but its cold values, and the nodes notice.
+fn empty_bucket(sim: &mut Simulation) -> Result<(), Violation> {
+    sim.cx.tell("the bucket is emptied");
+    (sim.cluster.archive.added_ms, sim.cluster.archive.is_whole) = (Some(EPOCH_MILLIS + sim.cx.now() / MILLI), false);
+    delete(sim, |name| matches!(name, Name::Owner | Name::Cluster(..)));
+    sim.workloads.clients.close_with(clients::probes(&sim.cluster));
+    sim.run_to(sim.cx.now() + NOTICED)?;
+    delete(sim, |name| !matches!(name, Name::Segment(..)));
+    sim.cluster.bucket.iter().for_each(|bucket| bucket.store.inner().forget_deleted());
+    sim.control.admin.retention.take_backups();
+    sim.checkers.forget_archive();
+    Ok(())
+}
+
+/// People give up the archive, and wait for the beginning of the new one.
+fn abandon(sim: &mut Simulation, has_begun: impl Fn(&Simulation) -> bool) -> Result<(), Violation> {
+    if let Some(operators) = &mut sim.control.operators {
+        operators.abandon_archive(&sim.cx);
+    }
+    let begun = sim.run_until(sim.cx.now() + ARCHIVED_BOUND, has_begun)?;
+    must_live(begun, || format!("the archive is abandoned, and no new one begins: {}", sim.control.describe()))?;
+    sim.cx.queue.after(MILLI, Action::AddArchive);
+    Ok(())
 }
 
 fn delete(sim: &Simulation, is_lost: impl Fn(Name) -> bool) {

@@ -232,6 +232,8 @@ pub enum Disaster {
     ObjectsLost,
     /// The only shard splits while its cold values are damaged. No seed draws it, since the split takes ten minutes.
     SegmentsDamaged,
+    /// A run that loses a quorum has lost its archive just before, and people give up both. No seed draws it.
+    ArchiveLost,
 }
 
 impl Loss {

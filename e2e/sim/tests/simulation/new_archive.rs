@@ -1,7 +1,7 @@
 //! A new archive meets other features.
 
 use strata_e2e::failure::Failure;
-use strata_sim::{Counts, Loss, OperatorTrouble, Options, Run, StoreTrouble, StreamOptions};
+use strata_sim::{Counts, Disaster, Loss, OperatorTrouble, Options, Run, StoreTrouble, StreamOptions};
 
 /// Plays a small cluster without other faults, which begins a new archive and is restored from it.
 fn check(nth: u64, change: impl FnOnce(&mut Options)) -> Result<Counts, Failure> {
@@ -46,4 +46,18 @@ fn a_new_archive_is_trimmed_and_keeps_its_backups() -> Result<(), Failure> {
 fn consumers_go_on_in_a_new_archive_or_hear_that_their_changes_are_lost() -> Result<(), Failure> {
     let counts = check(0, |options| options.streams = Some(StreamOptions { pair: None, flushes_all: false }))?;
     Failure::unless(counts.streams.events > 0, || "no consumer got an event".to_owned())
+}
+
+#[test]
+fn a_quorum_is_recovered_from_a_new_archive() -> Result<(), Failure> {
+    let counts = check(0, |options| options.loses_quorum = true)?;
+    Failure::unless(counts.recoveries > 0, || "no shard was recovered".to_owned())
+}
+
+#[test]
+fn survivors_begin_a_new_archive_when_bucket_and_quorum_are_both_lost() -> Result<(), Failure> {
+    (0..2).try_for_each(|nth| {
+        let counts = check(nth, |of| (of.abandons_archive, of.loses_quorum, of.disaster) = (false, true, Some(Disaster::ArchiveLost)))?;
+        Failure::unless(counts.recoveries > 0, || "no shard was recovered".to_owned())
+    })
 }
