@@ -41,6 +41,11 @@ pub(super) fn rebuild(seen: &Observation, life: &Life) -> Result<Option<Persiste
     };
     let mut planned: Vec<PlannedShard> = document.shards.iter().map(planned).collect();
     planned.sort_by_key(|shard| shard.slots);
+    // A recreated KVCluster may lack some claims. The missing shards may then be on those volumes.
+    let are_all_here = planned.iter().flat_map(|shard| &shard.members).all(|(_, store)| unfinished::is_here(seen, *store));
+    if Life::last_known(seen).is_none() && !are_all_here {
+        return Ok(None);
+    }
     let owner = found.owner.as_ref();
     Ok(Some(PersistedPlan {
         parent: Some(parent.incarnation.to_string()),

@@ -292,7 +292,7 @@ fn replicas(seen: &Observation) -> impl Iterator<Item = &ShardReport> {
     seen.reports.values().flat_map(|report| &report.shards)
 }
 
-fn is_here(seen: &Observation, store: StoreId) -> bool {
+pub(in crate::decide) fn is_here(seen: &Observation, store: StoreId) -> bool {
     seen.reports.values().any(|report| report.store == store)
 }
 

@@ -313,3 +313,19 @@ fn a_founding_that_loses_its_first_shard_after_a_write_can_be_recovered() {
     let is_forced = |act: &Act| matches!(act, Act::Order { order, .. } if matches!(order.order, OrderKind::ForceMembers { .. }));
     assert!(decide(&seen).acts.iter().any(is_forced));
 }
+
+#[test]
+fn a_recreated_cluster_does_not_go_on_without_a_planned_store() {
+    let [.., restored] = phases();
+    let mut seen = seen_after(&format!("{restored}> look"));
+    (seen.state, seen.cluster.status) = (Ok(None), None);
+    seen.answers = seen_after(&format!("{restored}{TWO_LOST}> look")).answers;
+    // Only the first document still names c1.
+    node(&mut seen, C).store = StoreId(0xc2);
+    for report in seen.reports.values_mut() {
+        report.heard.clear();
+        report.shards.truncate(1);
+        report.shards[0].members.retain(|member| member.store != StoreId(0xc1));
+    }
+    assert_eq!((irreversible(&seen), decide(&seen).status.phase), (String::new(), ClusterPhase::Refused));
+}
