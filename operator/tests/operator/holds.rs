@@ -11,13 +11,14 @@ use strata_archive::{
         documents::{ClusterDocument, Document, Retention},
         layout::{Layout, Name},
     },
+    restore::PlanError,
     store::MemoryObjects,
 };
 use strata_base::IncarnationId;
 use strata_crds::{CleanupStatus, ErrorClass, Hold, HoldState, JobPhase, KVCluster, KVRestoreStatus, Period, time_of_millis};
 use strata_node_api::{ArchiveReport, ClaimState, OrderKind, RecordedBackup};
 use strata_operator::{
-    bucket::{Ask, Inquiry, Question},
+    bucket::{Ask, Finding, Inquiry, Question},
     controllers::restore,
     decide::{decide, question},
     decision::Act,
@@ -247,7 +248,7 @@ fn a_restore_that_misses_objects_says_whether_its_source_was_trimmed_past_it() {
 
 #[test]
 fn a_hold_on_an_earlier_incarnation_is_checked_in_the_bucket_once_for_each_edit() {
-    let earlier = Restoring::to("{kind: Latest}");
+    let earlier = Restoring::to("{type: Latest}");
     earlier.trim(1, 50);
     let mut seen = source(Vec::new());
     for (incarnation, target, expected) in [
@@ -271,5 +272,17 @@ fn a_hold_on_an_earlier_incarnation_is_checked_in_the_bucket_once_for_each_edit(
             assert_eq!((seen.answers.len(), state), wanted, "{incarnation} {target}: {:?}", seen.answers);
             seen.cluster.status = Some(status);
         }
+    }
+}
+
+#[test]
+fn damage_in_the_bucket_does_not_make_a_hold_late() {
+    let mut seen = source(vec![Hold { incarnation: Some(IncarnationId(7).to_string()), ..hold(101, "") }]);
+    seen.cluster.status = Some(decide(&seen).status);
+    let asked = question(&seen).expect("the hold is pending");
+    for error in [PlanError::Damaged { key: String::new(), what: String::new() }, PlanError::Missing { key: String::new() }] {
+        let found = Finding { read_at: seen.now, owner: None, plan: Some(Err(error)), document: None, keys: Vec::new() };
+        seen.answers.insert(asked.clone(), Inquiry::Found(Arc::new(found)));
+        assert_eq!(decide(&seen).status.cleanup.expect("a hold is declared").holds[0].state, HoldState::Active);
     }
 }

@@ -10,6 +10,7 @@ use crate::{
     observation::Observation,
     origin,
 };
+use strata_archive::{read::lineage::LineageError, restore::PlanError};
 use strata_crds::{CleanupStatus, Hold, HoldState};
 use strata_node_api::ArchiveReport;
 
@@ -85,8 +86,18 @@ fn question_of(hold: &Hold, seen: &Observation) -> Option<Question> {
 fn state_in_bucket(hold: &Hold, seen: &Observation) -> HoldState {
     let Some(question) = question_of(hold, seen) else { return HoldState::TooLate };
     match seen.answers.get(&question) {
-        Some(Inquiry::Found(found)) if matches!(found.plan, Some(Ok(_))) => HoldState::Active,
-        Some(Inquiry::Found(_)) => HoldState::TooLate,
+        Some(Inquiry::Found(found)) if matches!(&found.plan, Some(Err(error)) if is_gone(hold, error)) => HoldState::TooLate,
+        Some(Inquiry::Found(_)) => HoldState::Active,
         Some(Inquiry::Reading(_)) | None => last_state(hold, seen).filter(|last| *last != HoldState::Expired).unwrap_or(HoldState::Pending),
+    }
+}
+
+/// Damage may be repaired, while the status keeps this verdict. The restore reports it, as it does for the current incarnation.
+fn is_gone(hold: &Hold, error: &PlanError) -> bool {
+    match error {
+        PlanError::Damaged { .. } | PlanError::Lineage(LineageError::Damaged { .. }) | PlanError::Level(_) => false,
+        // A KVBackup may outlive its checkpoints.
+        PlanError::Missing { .. } => hold.backup.is_some(),
+        _ => true,
     }
 }
