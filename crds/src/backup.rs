@@ -81,7 +81,7 @@ pub struct KVBackupStatus {
     /// Why the backup is waiting, or why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub problem: Option<Problem>,
-    /// The conditions `Complete` and `Failed`.
+    /// The conditions `Complete` and `Failed`, and `LacksColdValues` if a clone could not copy some from its source.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
 }

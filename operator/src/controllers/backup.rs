@@ -37,6 +37,8 @@ const SOON: Duration = Duration::from_secs(2);
 
 const RECORDING: &str = "waiting until the bucket records the backup";
 
+const LACKS_COLD_VALUES: &str = "LacksColdValues";
+
 /// One pass over one KVBackup.
 pub async fn reconcile(object: Arc<KVBackup>, context: Arc<Context>) -> Result<Action, Error> {
     within_deadline(&*object, &context, pass(&object.name_any(), &context)).await
@@ -100,7 +102,10 @@ pub fn decide(now: Timestamp, backup: &KVBackup, seen: Option<&Observation>) -> 
             ErrorClass::ReferenceMissing,
             format!("the KVCluster {} does not exist: create it, or delete this backup", backup.spec.cluster_ref.name),
         )),
-        Some(seen) => go_on(now, backup, seen, &backup.name_any(), &mut status, &mut orders),
+        Some(seen) => {
+            note_lack(now, backup, seen, &mut status);
+            go_on(now, backup, seen, &backup.name_any(), &mut status, &mut orders)
+        }
     };
     Decision { orders, status: conclude(now, backup, status, held) }
 }
@@ -119,10 +124,12 @@ pub fn refused(now: Timestamp, backup: &KVBackup, message: &str) -> Option<KVBac
 fn conclude(now: Timestamp, backup: &KVBackup, mut status: KVBackupStatus, held: Result<u64, Held>) -> KVBackupStatus {
     status.observed_generation = backup.metadata.generation.unwrap_or_default();
     let old = backup.status.clone().unwrap_or_default();
+    let lack = status.conditions.iter().find(|condition| condition.type_ == LACKS_COLD_VALUES).cloned();
     let (phase, reason, message) = match held {
         Ok(moment) => {
             status.ended_at = Some(Time(now));
-            (JobPhase::Complete, "Complete".to_owned(), format!("contains every write before {}", time_of_millis(moment).0))
+            let but = lack.as_ref().map(|lack| format!(", but {}", lack.message)).unwrap_or_default();
+            (JobPhase::Complete, "Complete".to_owned(), format!("contains every write before {}{but}", time_of_millis(moment).0))
         }
         Err(Held::Works(message)) => (JobPhase::Running, "Running".to_owned(), message),
         Err(Held::Waits(class, message)) => {
@@ -143,7 +150,20 @@ fn conclude(now: Timestamp, backup: &KVBackup, mut status: KVBackupStatus, held:
     status.conditions = [("Complete", JobPhase::Complete), ("Failed", JobPhase::Failed)]
         .map(|(kind, wanted)| status::condition(&old.conditions, &change, kind, phase == wanted))
         .into();
+    status.conditions.extend(lack);
     status
+}
+
+/// Marks the backup of a clone that has left unreadable values in its source. The mark stays, since a later copy does not change the backup.
+fn note_lack(now: Timestamp, backup: &KVBackup, seen: &Observation, status: &mut KVBackupStatus) {
+    let Some(cluster) = &seen.cluster.status else { return };
+    let is_stalled = cluster.depends_on_source.is_some() && crate::decide::unfinished_copy(cluster).is_none();
+    let is_under_way = status.started_at.is_some() && status.time.is_none();
+    if is_stalled && is_under_way && status.conditions.iter().all(|condition| condition.type_ != LACKS_COLD_VALUES) {
+        let message = "it has no copy of cold values that the cluster could not read: make another backup once the cluster is independent";
+        let change = Change { now, generation: backup.metadata.generation, reason: "NeedsSource".to_owned(), message: message.to_owned() };
+        status.conditions.push(status::condition(&[], &change, LACKS_COLD_VALUES, true));
+    }
 }
 
 /// The moment that is kept, once everything is there.

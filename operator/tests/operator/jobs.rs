@@ -206,7 +206,11 @@ fn a_backup_of_a_clone_waits_for_its_independence() {
     }
     let dependency = decide(&stalled).status.depends_on_source.expect("the source stays held");
     seen.cluster.status.get_or_insert_default().depends_on_source = Some(dependency);
-    assert!(backup::decide(at(5_000), &backup_of(None), Some(&seen)).status.started_at.is_some());
+    let pass = |seen: &Observation, status: Option<KVBackupStatus>| backup::decide(at(5_000), &backup_of(status), Some(seen)).status;
+    let begun = pass(&seen, Some(pass(&seen, None)));
+    assert!(begun.started_at.is_some());
+    seen.cluster.status.get_or_insert_default().depends_on_source = None;
+    assert_eq!(pass(&seen, Some(begun)).conditions[2].type_, "LacksColdValues", "a later copy does not change the backup");
 }
 
 #[test]
