@@ -149,6 +149,11 @@ impl Sweeper {
                 return Err(ObjectError::damaged(&key, "the record of a backup cannot be read"));
             }
         }
+        let swept = self.with_released(swept.get(), &kept).await;
+        // Records go first: readers without the index take any that they find, and an old one does not name the log that was trimmed since.
+        if kept.floor_ms > swept.floor_ms || !swept.backups.is_empty() {
+            self.sweep_records(&kept, kept.floor_ms).await;
+        }
         for (shard, first) in &kept.checkpoints {
             self.sweep_shard(*shard, *first, &kept, &BTreeSet::new()).await;
         }
@@ -157,12 +162,8 @@ impl Sweeper {
             self.remove_listed(path.checkpoint_prefix(incarnation, *shard), |_| true).await;
             self.remove_listed(path.segment_prefix(incarnation, *shard), |_| true).await;
         }
-        let swept = self.with_released(swept.get(), &kept).await;
         self.sweep_lives(&KeptLog::of(&kept), &KeptLog::of(&swept)).await;
         self.sweep_files().await;
-        if kept.floor_ms > swept.floor_ms || !swept.backups.is_empty() {
-            self.sweep_records(&kept, kept.floor_ms).await;
-        }
         Ok(())
     }
 

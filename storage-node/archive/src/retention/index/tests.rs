@@ -77,8 +77,7 @@ impl Leader {
         self.change(|kept| backups.iter().for_each(|backup| kept.record(backup).expect("there is room")));
     }
 
-    /// Returns the number of deleted objects.
-    fn trim(&mut self, floor_ms: u64) -> u64 {
+    fn raise_floor(&mut self, floor_ms: u64) -> Sweep {
         self.agree(Review::new(Subject {
             place: place(),
             layout: layout(),
@@ -86,7 +85,12 @@ impl Leader {
             floor_ms,
             pinned: BTreeMap::new(),
         }));
-        let mut sweep = Sweep::new(place(), layout(), INCARNATION, self.stored.retention.as_ref().expect("it has a floor"));
+        Sweep::new(place(), layout(), INCARNATION, self.stored.retention.as_ref().expect("it has a floor"))
+    }
+
+    /// Returns the number of deleted objects.
+    fn trim(&mut self, floor_ms: u64) -> u64 {
+        let mut sweep = self.raise_floor(floor_ms);
         self.serve(|event| sweep.step(0, event));
         sweep.finished().expect("all is answered")
     }
@@ -142,6 +146,17 @@ fn a_lost_index_hides_no_backup_and_stops_the_cleanup_until_it_is_put_back_or_gi
         assert!(leader.trim(260_000) > 0 && !keeps_segments(&leader.expanded()));
         assert_eq!(Vec::from_iter((0..=100).filter(|number| !leader.restores(*number))), [7]);
     }
+}
+
+#[test]
+fn a_sweep_that_breaks_off_leaves_no_deleted_backup_for_readers_without_the_index() {
+    let mut leader = Leader::with_backups(100);
+    leader.change(|kept| kept.backups.retain(|backup| backup.name != "70"));
+    let mut sweep = leader.raise_floor(290_000);
+    leader.serve(|event| sweep.step(0, event).into_iter().filter(|call| !call.request.key().contains("/ckpt/")).collect());
+    leader.world.bucket.tamper(&leader.index_key(), |_| None);
+    assert!(sweep.finished().is_none());
+    assert_eq!([69, 70, 71].map(|number| leader.restores(number)), [true, false, true]);
 }
 
 #[test]
