@@ -17,7 +17,7 @@ mod tests;
 
 pub use roots::EarlierSwept;
 
-use super::{Subject, review::review};
+use super::{Subject, obstacles::GIVE_UP_INDEX, review::review};
 use crate::{
     Call, TaskEvent,
     format::documents::{Backup, ClusterDocument, ParentReference, Pins, Remains, ShardDocument},
@@ -131,7 +131,7 @@ impl Pass {
         for (id, found) in &earlier {
             let listed = |backup: &Backup| Backup { checkpoints: BTreeMap::new(), log: BTreeMap::new(), ..backup.clone() };
             outcome.backups.extend(found.backups().iter().map(listed));
-            match self.next_remains(found, &origins, &mut outcome.obstacles).await {
+            match self.next_remains(found, &origins, &mut outcome).await {
                 Ok(next) if found.remains.as_ref() == Some(&next) => {}
                 Ok(next) => all.extend([(*id, Remains { revision: next.revision + 1, ..next })]),
                 Err(why) => outcome.obstacles.push(format!("incarnation {id} is not trimmed: {why}")),
@@ -209,7 +209,7 @@ impl Pass {
     }
 
     /// What is to stay of one incarnation, or why it must stay as it is.
-    async fn next_remains(&self, found: &IncarnationSurvey, origins: &Origins, obstacles: &mut Vec<String>) -> Result<Remains, String> {
+    async fn next_remains(&self, found: &IncarnationSurvey, origins: &Origins, outcome: &mut EarlierOutcome) -> Result<Remains, String> {
         let newest = described(found)?;
         let (id, floor_ms) = (newest.incarnation, self.document.floor_ms().max(newest.floor_ms()));
         if let Some(why) = origins.unknown.get(&id) {
@@ -223,7 +223,10 @@ impl Pass {
         let known = std::mem::take(&mut next.backups);
         for backup in found.backups() {
             if !self.orders.released.contains(&(backup.time_ms, backup.name.clone())) {
-                let pins = if let Some(pins) = known.get(&backup.time_ms) { pins.clone() } else { self.pin_backup(id, backup).await? };
+                let pins = match known.get(&backup.time_ms) {
+                    Some(pins) => pins.clone(),
+                    None => self.pin_once(id, roots::version(found), backup, &outcome.swept).await?,
+                };
                 next.backups.insert(backup.time_ms, pins);
             }
         }
@@ -237,13 +240,24 @@ impl Pass {
             (reviewed.backups, reviewed.backup_index) = (Vec::new(), None);
             let (kept, met) = review(self.source(id), Subject { place, layout, document, floor_ms, pinned: BTreeMap::new() }).await;
             (next.checkpoints, next.log) = (kept.checkpoints, kept.log);
-            obstacles.extend(met);
+            outcome.obstacles.extend(met);
         }
         Ok(next)
     }
 
+    async fn pin_once(&self, id: IncarnationId, version: roots::Version, backup: &Backup, swept: &EarlierSwept) -> Result<Pins, String> {
+        let (key, mut known) = ((id, version, backup.time_ms, backup.name.clone(), backup.object), None);
+        swept.pins.update(|all| known = all.get(&key).cloned());
+        let pins = if let Some(pins) = known { pins } else { self.pin_backup(id, backup).await? };
+        swept.pins.update(|all| all.extend([(key, pins.clone())]));
+        Ok(pins)
+    }
+
     /// What a backup needs beyond its record. From then on a restore of it reads nothing else, so it must be whole.
     async fn pin_backup(&self, id: IncarnationId, backup: &Backup) -> Result<Pins, String> {
+        if let Some(index) = backup.object.filter(|_| backup.is_placeholder()) {
+            return Err(format!("{} is missing or damaged: put it back, or {GIVE_UP_INDEX}", self.source(id).record_key(index)));
+        }
         let mut backup = backup.clone();
         self.source(id).read_record(&mut backup).await;
         let broken = |why: String| format!("its backup {} cannot be restored: {why}; repair or delete that backup", backup.name);

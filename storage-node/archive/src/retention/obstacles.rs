@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 const OBSTACLES_MAX: usize = 4;
 
 /// The remedy for a lost index of backups. The date releases only its placeholder.
-const GIVE_UP_INDEX: &str =
+pub(super) const GIVE_UP_INDEX: &str =
     "keep only the backups that verify-bucket lists: annotate the KVCluster with strata.dev/release-backups-before=1970-01-02T00:00:00Z";
 
 /// Clones share the sentences. Which ones are kept does not depend on the order of the store's answers.

@@ -2,12 +2,16 @@
 
 use super::{EarlierOutcome, Origins, Pass, described, segments::Inputs};
 use crate::{
-    format::documents::{Backup, Pins, Retention},
+    format::{
+        documents::{Backup, Pins, Retention},
+        layout::ObjectId,
+    },
     read::survey::{IncarnationSurvey, Source},
     retention::{
         obstacles::Obstacles,
         sweep::{KeptLog, NONE_KEPT, Sweeper},
     },
+    task::Progress,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{
@@ -20,7 +24,12 @@ use strata_base::{
 pub struct EarlierSwept {
     incarnations: BTreeMap<IncarnationId, Swept>,
     segments: Inputs,
+    /// Clones share these, so they outlast a pass that is dropped. Each new cluster document drops one, and planning all backups may take hours.
+    pub(super) pins: Progress<BTreeMap<PlannedBackup, Pins>>,
 }
+
+/// An incarnation, its version, and the moment, name and record of a backup.
+type PlannedBackup = (IncarnationId, Version, u64, String, Option<ObjectId>);
 
 /// The last sweep of an incarnation that met no obstacle.
 #[derive(Clone, Debug, Default)]

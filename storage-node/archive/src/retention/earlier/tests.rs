@@ -2,6 +2,7 @@
 
 mod copied;
 mod cost;
+mod indexed;
 mod model;
 
 use super::{EarlierSwept, EarlierTrim};

@@ -5,7 +5,7 @@ use crate::{
     format::{
         documents::{
             Backup, CheckpointDocument, ClusterDocument, Document, FileDocument, LifeDocument, Lifetime, Origin, OwnedIncarnation, Owner,
-            ShardDocument, SplitFrom, TableDocument,
+            Retention, ShardDocument, SplitFrom, TableDocument,
         },
         layout::{LifeId, Name, ObjectId, checkpoint_tag},
         segment::SegmentWriter,
@@ -103,7 +103,8 @@ impl Model {
     pub(super) fn publish(&mut self) {
         self.now.document.number += 1;
         self.now.document.forget_gone();
-        self.world.put(Name::Cluster(self.id(), self.now.document.number), self.now.document.encode());
+        let stored = ClusterDocument { retention: self.now.document.retention.clone().map(Retention::stored), ..self.now.document.clone() };
+        self.world.put(Name::Cluster(self.id(), stored.number), stored.encode());
     }
 
     /// Eight log objects. Checkpoints follow the first; then each tablet freezes a segment, and gives its oldest up.
