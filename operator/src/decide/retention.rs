@@ -29,6 +29,9 @@ use strata_node_api::{ArchiveReport, ClaimState, OrderKind, RecordedBackup};
 /// A restored cluster needs its source until it has checkpoints of its own, which takes hours at most, in milliseconds.
 const NEEDED_AFTERWARDS_MILLIS: u64 = 24 * 3_600_000;
 
+/// Nodes report a lost index of backups as a backup at moment zero. Only this date releases it: another may be left from an earlier release.
+const GIVE_UP_INDEX_MILLIS: u64 = 24 * 3_600_000;
+
 /// The orders that record backups in the bucket, release those that were deleted, and trim the archive.
 pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch) -> Vec<Act> {
     let Some((pod, store, archive)) = path_holder(seen, life) else { return Vec::new() };
@@ -77,7 +80,9 @@ fn is_record_of(record: &RecordedBackup, backup: &KVBackup) -> bool {
 /// Whether somebody deleted the KVBackup of a record, and no restore or hold names it. One that was lost with its namespace was not deleted.
 fn is_released(record: &RecordedBackup, seen: &Observation) -> bool {
     let before = seen.cluster.annotations().get(ANNOTATION_RELEASE_BACKUPS).and_then(|text| text.parse().ok());
-    let is_ours = record.namespace_uid == seen.namespace_uid || before.is_some_and(|before| record.time_millis < millis(&Time(before)));
+    let before_millis = before.map_or(0, |before| millis(&Time(before)));
+    let is_given_up = if record.time_millis == 0 { before_millis == GIVE_UP_INDEX_MILLIS } else { record.time_millis < before_millis };
+    let is_ours = record.namespace_uid == seen.namespace_uid || is_given_up;
     let is_read = readers(seen).any(|restore| restore.spec.target.backup.as_ref() == Some(&record.name));
     let is_held = holds::in_force(seen).any(|hold| hold.backup.as_ref() == Some(&record.name));
     is_ours && !is_read && !is_held && !seen.backups.iter().any(|backup| is_record_of(record, backup))

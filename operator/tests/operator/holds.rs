@@ -286,3 +286,15 @@ fn damage_in_the_bucket_does_not_make_a_hold_late() {
         assert_eq!(decide(&seen).status.cleanup.expect("a hold is declared").holds[0].state, HoldState::Active);
     }
 }
+
+#[test]
+fn an_old_annotation_does_not_give_up_a_lost_index_of_backups() {
+    let mut seen = source(Vec::new());
+    let placeholder = RecordedBackup { name: "(unknown)".to_owned(), time_millis: 0, namespace_uid: "(unknown)".to_owned() };
+    reports(&mut seen).for_each(|archive| archive.backups = vec![placeholder.clone()]);
+    let is_release = |act: &Act| matches!(act, Act::Order { order, .. } if matches!(order.order, OrderKind::ReleaseBackup { .. }));
+    for (before, is_released) in [("1970-03-01T00:00:00Z", false), ("1970-01-02T00:00:00Z", true)] {
+        seen.cluster.metadata.annotations = Some([("strata.dev/release-backups-before".to_owned(), before.to_owned())].into());
+        assert_eq!(decide(&seen).acts.iter().any(is_release), is_released, "{before}");
+    }
+}
