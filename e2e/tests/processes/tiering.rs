@@ -1,7 +1,10 @@
 //! Values that nobody uses lie in the bucket, and are there when somebody asks.
 
 use redis::Value;
-use std::time::{Duration, Instant};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
 use strata_archive::restore::Target;
 use strata_e2e::{
     failure::Failure,
@@ -284,6 +287,50 @@ fn a_backup_outlives_the_retention_with_its_cold_values() -> Result<(), Failure>
     })
 }
 
+#[test]
+fn a_new_leader_keeps_and_releases_the_backups_of_an_index() -> Result<(), Failure> {
+    play_archived("a_new_leader_keeps_and_releases_the_backups_of_an_index", options(), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        scene.cluster.raise_level().await?;
+        let mut client = scene.client(Door::Plain, 0);
+        let keys = |kind: &str| {
+            Ok::<Vec<_>, Failure>(ground.store.keys("scenario/tiering")?.into_iter().filter(|key| key.contains(kind)).collect())
+        };
+        freeze(scene, &mut client).await?;
+        let (kept, of_kept) = (back_up_with_twins(scene, "kept", 62).await?, keys("/seg/")?);
+        overwrite(scene, &mut client, 700).await?;
+        let (released, mut garbage) = (back_up(scene, "released").await?, keys("/seg/")?);
+        garbage.retain(|key| !of_kept.contains(key));
+        let is_indexed = wait::until(MOVED_DEADLINE, "an index lists the 64 backups", async || {
+            let newest = keys("/cluster/").and_then(|keys| ground.store.read(&keys.into_iter().max().unwrap_or_default()));
+            let text = String::from_utf8_lossy(&newest.map_err(|failure| failure.to_string())?).into_owned();
+            if text.contains("backupIndex") && !text.contains("kept") { Ok(()) } else { Err(text) }
+        });
+        is_indexed.await?;
+        overwrite(scene, &mut client, 800).await?;
+        scene.cluster.checkpoint_all().await?;
+        for node in 0..3 {
+            scene.cluster.restart(node).await?;
+        }
+
+        let is_trimmed = wait::until(MOVED_DEADLINE, "what no backup needs has left the bucket", async || {
+            scene.cluster.order_path_holder(OrderKind::ReleaseBackup { backup: released.clone(), grace_millis: 0 }).await?;
+            scene.cluster.trim_archive(unix_millis() - 100).await?;
+            let left = keys("/seg/").map_err(|failure| failure.to_string())?;
+            garbage.iter().find(|key| left.contains(key)).map_or(Ok(()), |key| Err(format!("{key} is there")))
+        });
+        is_trimmed.await?;
+        scene.cluster.lose_everything().await?;
+        let report = scene.cluster.verify_bucket().await?;
+        must(report.is_sound() && report.backups.len() == 63, || format!("{report:#?}"))?;
+
+        scene.cluster.restore(Target::Named(kept.name)).await?;
+        let mut client = scene.client(Door::Plain, 1);
+        must(ask(&mut client, &[b"GET", b"value:7"]).await? == Value::BulkString(value(7)), || "its cold values stayed".to_owned())?;
+        must(ask(&mut client, &[b"GET", b"backup"]).await? == Value::BulkString(b"kept".to_vec()), || "its log was replayed".to_owned())
+    })
+}
+
 /// Replaces all data by more strings than there were, and waits until they lie in the bucket.
 async fn overwrite(scene: &Scene, client: &mut RedisClient, strings: usize) -> Result<(), Failure> {
     ask(client, &[b"DEL", b"cart"]).await?;
@@ -295,12 +342,24 @@ async fn overwrite(scene: &Scene, client: &mut RedisClient, strings: usize) -> R
 
 /// Records a backup with a write that only the log has.
 async fn back_up(scene: &Scene, name: &str) -> Result<RecordedBackup, Failure> {
-    let checkpoints = scene.cluster.checkpoint_all().await?.into_iter().map(|(shard, made)| (shard, made.number)).collect();
+    back_up_with_twins(scene, name, 0).await
+}
+
+/// Also records its moment under further names.
+async fn back_up_with_twins(scene: &Scene, name: &str, twins: usize) -> Result<RecordedBackup, Failure> {
+    let checkpoints: BTreeMap<_, _> = scene.cluster.checkpoint_all().await?.into_iter().map(|(shard, made)| (shard, made.number)).collect();
     ask(&mut scene.client(Door::Plain, 0), &[b"SET", b"backup", name.as_bytes()]).await?;
     let time_millis = scene.cluster.until_archived().await?.latest();
     let backup = RecordedBackup { name: name.to_owned(), time_millis, namespace_uid: String::new() };
-    let order = OrderKind::RecordBackup { backup: backup.clone(), checkpoints };
-    wait::until(MOVED_DEADLINE, "the backup is recorded", async || scene.cluster.order_path_holder(order.clone()).await).await?;
+    let is_recorded = wait::until(MOVED_DEADLINE, "the backup is recorded", async || {
+        let mut all = Ok(());
+        for name in (0..twins).map(|twin| format!("{name}-{twin}")).chain([name.to_owned()]) {
+            let order = OrderKind::RecordBackup { backup: RecordedBackup { name, ..backup.clone() }, checkpoints: checkpoints.clone() };
+            all = all.and(scene.cluster.order_path_holder(order).await);
+        }
+        all
+    });
+    is_recorded.await?;
     Ok(backup)
 }
 
