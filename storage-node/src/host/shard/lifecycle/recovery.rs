@@ -137,11 +137,12 @@ pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopCon
 }
 
 /// The next entries that the bucket has. They were committed, so they replace a tail that conflicts.
-pub(in crate::host::shard) fn adopt<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, entries: Vec<Entry>) {
+pub(in crate::host::shard) fn adopt<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, mut entries: Vec<Entry>) {
     if replica.recovery.is_diverged && entries.iter().any(|entry| entry.term > replica.applied.term) {
         replica.recovery.stage = Stage::Failed;
         return replica.stop(cx, "the bucket continues the history of the volumes that were rolled back: restore the cluster".to_owned());
     }
+    missed_split::void_doubtful(replica, cx, &mut entries);
     if replica.recovery.stage == Stage::Working
         && !replica.group.force_commit(entries.into_iter().map(|Entry { index, term, payload, .. }| (Place { index, term }, payload)))
     {

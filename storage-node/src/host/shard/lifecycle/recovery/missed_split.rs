@@ -6,6 +6,8 @@
 //! | lost; no archive | it commits a split entry of its own |
 //! | lost; the bucket does not name the child | it keeps all slots, and splits again once the catalog has another child |
 //! | lost; the bucket names the child | it refuses, since the child's archive does not continue its state |
+//!
+//! An archived entry counts as lost if the survivor may have missed a change of members before it, since the archive has those as empty entries.
 
 use crate::{
     agreement::{LogEntry, SplitEntry},
@@ -13,7 +15,9 @@ use crate::{
     descriptor::Descriptor,
     host::shard::{context::LoopContext, lifecycle::split, replica::Replica},
 };
-use strata_base::{FeatureLevel, SlotRange, TableId};
+use bytes::Bytes;
+use strata_archive::Entry;
+use strata_base::{Epoch, FeatureLevel, SlotRange, TableId};
 use strata_engine::log::StoredEntry;
 use strata_raft_group::Place;
 
@@ -21,6 +25,46 @@ use strata_raft_group::Place;
 fn unapplied<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> Vec<StoredEntry> {
     let read = |index: u64| cx.env.log.entries(replica.shard, index, index + 1, u64::MAX).ok()?.pop();
     (replica.applied.index + 1..=replica.group.last_index()).map_while(read).collect()
+}
+
+/// Takes the effect from each archived split entry that a missed change of members may have voided. The parent would have gone on with all slots,
+/// and a child made here would lack those writes. The entry goes into the log with an epoch that no shard has, so a restart decides the same.
+pub(super) fn void_doubtful<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, entries: &mut [Entry]) {
+    for nth in 0..entries.len() {
+        let Some(split) = SplitEntry::decode(&entries[nth].payload) else { continue };
+        let (index, term) = (entries[nth].index, entries[nth].term);
+        if may_follow_pending_change(term, (0..index).rev().map_while(|index| read_earlier(replica, cx, entries, index))) {
+            entries[nth].payload = SplitEntry { epoch: Epoch(0), ..split }.encode();
+        }
+    }
+}
+
+/// The term and the payload of an entry, from its own log if that has it. A known change of members has no payload.
+fn read_earlier<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, archived: &[Entry], index: u64) -> Option<(u64, Option<Bytes>)> {
+    let found = archived.binary_search_by_key(&index, |entry| entry.index).ok().map(|nth| &archived[nth]);
+    if let Some(entry) = found.filter(|entry| !replica.group.holds(Place { index, term: entry.term })) {
+        return Some((entry.term, Some(entry.payload.clone())));
+    }
+    let (truncated, truncated_term) = replica.group.truncated();
+    if index <= truncated || index > replica.group.persisted_index() {
+        return (index == truncated).then_some((truncated_term, Some(Bytes::new())));
+    }
+    let entry = cx.env.log.entries(replica.shard, index, index + 1, u64::MAX).ok()?.pop()?;
+    Some((entry.term, (!is_change(&entry)).then_some(entry.data)))
+}
+
+/// Whether the leader of a term may have proposed a split before it had applied a change of members that the survivor does not know. It had applied
+/// its writes and the first entry of its term, so only an empty entry behind those can be that change. `earlier` goes back from the split.
+fn may_follow_pending_change(term: u64, earlier: impl Iterator<Item = (u64, Option<Bytes>)>) -> bool {
+    let mut is_next_empty = false;
+    for (earlier_term, payload) in earlier {
+        if earlier_term != term || is_next_empty {
+            return earlier_term == term;
+        }
+        let Some(payload) = payload.filter(|payload| strata_kv::entry::Entry::hlc_of(payload).is_none()) else { return false };
+        is_next_empty = payload.is_empty();
+    }
+    true
 }
 
 /// Without an archive: commits its log and the next split that it lacks, and returns whether there was one. The entry has no effect if the log
@@ -74,4 +118,56 @@ pub(super) fn check_slots<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, arch
         return Err("the survivor is in the middle of a split: restore the cluster".to_owned());
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{Stage, adopt},
+        *,
+    };
+    use crate::{
+        agreement::Comparison,
+        host::{
+            Effect, Event,
+            testing::{drive, host_with_voters},
+        },
+    };
+    use strata_base::{Hlc, ShardId};
+
+    /// Whether a survivor begins to make a child when the bucket has these entries of a new term, and then a split with the survivor's epoch.
+    fn splits_after(payloads: &[&Bytes], batch_entries: usize) -> bool {
+        let (mut host, mut makes_child) = (host_with_voters(3), false);
+        let split = SplitEntry { child: ShardId(2), hlc: Hlc::ZERO, epoch: Epoch(1), catalog_version: 1 }.encode();
+        let payloads: Vec<Bytes> = payloads.iter().copied().cloned().chain([split]).collect();
+        for batch in payloads.chunks(batch_entries) {
+            host.shards().with_replica(ShardId(1), |replica, cx| {
+                let numbered = batch.iter().cloned().zip(replica.group.last_index() + 1..);
+                replica.recovery.stage = Stage::Working;
+                adopt(replica, cx, numbered.map(|(payload, index)| Entry { index, term: 90, hlc: Hlc::ZERO, payload }).collect());
+            });
+            for _ in 0..3 {
+                drive(&mut host, 1_000, Event::Tick, |effect, _| makes_child |= matches!(effect, Effect::Make(_)));
+            }
+        }
+        makes_child
+    }
+
+    #[test]
+    fn an_archived_split_that_a_missed_change_of_members_may_have_voided_makes_no_child() {
+        let (empty, other) = (Bytes::new(), Comparison { number: 1, hlc: Hlc::ZERO }.encode());
+        let write = strata_kv::entry::Entry { origin: 0, hlc: Hlc::ZERO, effects: Vec::new() }.encode();
+        for batch_entries in [1, 9] {
+            assert!(splits_after(&[&empty], batch_entries), "every term begins with an empty entry");
+            assert!(splits_after(&[&empty, &empty, &write, &other], batch_entries), "the leader had applied all before its write");
+            assert!(!splits_after(&[&empty, &empty], batch_entries));
+            assert!(!splits_after(&[&empty, &write, &empty, &other], batch_entries));
+        }
+    }
+
+    #[test]
+    fn a_known_change_of_members_leaves_no_doubt_and_a_cut_log_does() {
+        assert!(!may_follow_pending_change(6, std::iter::once((6, None))));
+        assert!(may_follow_pending_change(6, std::iter::once((6, Some(Bytes::new())))));
+    }
 }
