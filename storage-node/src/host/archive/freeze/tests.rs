@@ -2,6 +2,7 @@
 
 mod damage;
 mod node;
+mod splits;
 
 use node::{Node, TICK_MILLIS, ranged_bytes};
 use strata_archive::store::Request;

@@ -54,6 +54,8 @@ pub(super) struct Node {
     pub(super) host: Host<()>,
     pub(super) ticks: u64,
     pub(super) fails: Fails,
+    /// Whether flushes and prefetches are answered, as a split needs.
+    pub(super) has_workers: bool,
     /// The requests about segments that were answered, and whether each succeeded.
     pub(super) requests: Vec<(Request, bool)>,
     /// The most ranged reads that were under way at once, and the most bytes that such reads asked for.
@@ -127,6 +129,7 @@ impl Node {
             host,
             ticks: 0,
             fails: Box::new(|_| false),
+            has_workers: false,
             requests: Vec::new(),
             reads_at_once: (0, 0),
             entry_bytes_max: 0,
@@ -139,7 +142,7 @@ impl Node {
         node
     }
 
-    fn status(&self, shard: u64) -> &ReplicaStatus {
+    pub(super) fn status(&self, shard: u64) -> &ReplicaStatus {
         self.host.archiver().1.shards.status(ShardId(shard)).expect("it was created")
     }
 
@@ -148,7 +151,7 @@ impl Node {
         archiver.freezing_problem(&view)
     }
 
-    fn tablet(&self, shard: u64) -> Arc<dyn Tablet> {
+    pub(super) fn tablet(&self, shard: u64) -> Arc<dyn Tablet> {
         self.status(shard).tablet().expect("it was created")
     }
 
@@ -265,7 +268,7 @@ impl Node {
     }
 
     /// Runs turns until nothing follows. Disks and threads take no time.
-    fn settle(&mut self, mut events: Vec<Event<()>>) {
+    pub(super) fn settle(&mut self, mut events: Vec<Event<()>>) {
         let monotonic_ms = self.ticks * TICK_MILLIS;
         while !events.is_empty() {
             for effect in self.host.turn(Moment { monotonic_ms, wall_ms: START_MILLIS + monotonic_ms }, std::mem::take(&mut events)) {
@@ -276,6 +279,10 @@ impl Node {
                         self.host.env().log.writable().write(batch).expect("memory takes it");
                         events.push(Event::LogWritten(id));
                     }
+                    Effect::Flush { shard, generation, applied, .. } if self.has_workers => {
+                        events.push(Event::Flushed { shard, generation, applied: Ok(applied) });
+                    }
+                    Effect::Prefetch(job) if self.has_workers => events.push(Event::Prefetched(Box::new(job.perform(|| monotonic_ms)))),
                     Effect::Make(making) => events.push(Event::Made(Box::new(making.perform(&MemoryTabletStore::default())))),
                     Effect::Files(FilesWork::Pack { shard, attempt, moment, search }) => {
                         let (sender, receiver) = sync_channel(1);
