@@ -1,6 +1,7 @@
 //! Disks that miss something, lost everything, or belong to somebody else.
 
 use crate::bulk;
+use rustix::fs::{CWD, Mode, mkfifoat};
 use std::{path::Path, time::Duration};
 use strata_base::Epoch;
 use strata_e2e::{
@@ -8,6 +9,7 @@ use strata_e2e::{
     harness::{
         node_process::Settings,
         process::{Options, ProcessCluster},
+        socket::ask,
         wait,
     },
     scene::{Scene, play},
@@ -17,6 +19,9 @@ use strata_node_api::{Answer, NodeState, OrderKind, RefusalClass};
 
 /// How many bytes are written at most until the log is cut.
 const BULK_BYTES_MAX: usize = 256 << 20;
+
+/// Maximum wait for an answer of the probe. An open counts as hung after two minutes.
+const PROBE_DEADLINE: Duration = Duration::from_secs(200);
 
 #[test]
 fn a_follower_that_missed_a_truncated_log_gets_a_snapshot() -> Result<(), Failure> {
@@ -142,4 +147,26 @@ async fn until_the_log_is_cut_above(scene: &Scene, absent: usize) -> Result<(), 
         Ok(())
     })
     .await
+}
+
+#[test]
+fn a_disk_that_hangs_while_it_is_opened_fails_liveness() -> Result<(), Failure> {
+    play("a_disk_that_hangs_while_it_is_opened_fails_liveness", Options::one_node(1), async |scene| {
+        scene.cluster.kill(0);
+        // The node reads this marker while it opens its disk, and a pipe without a writer blocks it for ever.
+        mkfifoat(CWD, scene.cluster.disk(0).join("QUARANTINE"), Mode::RUSR).map_err(Failure::of("make a pipe"))?;
+        scene.cluster.launch(0)?;
+        let port = scene.cluster.ports(0).status;
+        for (status, words) in [("HTTP/1.1 200", "ok"), ("HTTP/1.1 503", "makes no progress")] {
+            wait::until(PROBE_DEADLINE, &format!("/healthz answers {status}"), async || {
+                wait::pause(Duration::from_millis(250)).await;
+                let answer = ask(port, b"GET /healthz HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await;
+                let said = String::from_utf8_lossy(&answer.map_err(|failure| failure.to_string())?).into_owned();
+                if said.starts_with(status) && said.contains(words) { Ok(()) } else { Err(said) }
+            })
+            .await?;
+        }
+        scene.cluster.kill(0);
+        Ok(())
+    })
 }
