@@ -1,8 +1,12 @@
 //! `--from`: scratch copies of a cluster's archive, of a backup and of a bulk load.
 
-use super::{START_DEADLINE, Site, bucket, expect, only_read};
+use super::{START_DEADLINE, Site, archived::ARCHIVED, bucket, expect, only_read};
 use redis::Value;
 use std::{path::Path, process::Command};
+use strata_archive::format::{
+    layout::{Layout, Name},
+    log_object::{self, End, LogPlace, Run},
+};
 use strata_base::{ShardId, SlotRange, TableId, rfc3339};
 use strata_e2e::{
     failure::Failure,
@@ -107,8 +111,42 @@ fn scratch_copies_have_every_state_of_a_cluster_and_write_nothing() -> Result<()
             copy.expect(&[("GET state", "mine"), ("STRLEN cold:2", "4097"), ("GET cold:3", &cold_value(3))]).await?;
         }
         bad_input_is_refused(Site::new(parent, "then")?, Site::new(parent, "new")?, ground, &then).await?;
-        only_read(&ground.proxy.traffic().since(&before))
+        only_read(&ground.proxy.traffic().since(&before))?;
+        a_gap_is_accepted_only_on_request(parent, ground).await
     })
+}
+
+async fn a_gap_is_accepted_only_on_request(parent: &Path, ground: &Ground) -> Result<(), Failure> {
+    let (mut source, mut copy) = (Site::new(parent, "torn")?, Site::new(parent, "short")?);
+    source.start(&bucket(ground, "--path torn")).await?;
+    source.expect(&[("SET state before", "OK"), ARCHIVED, ("SET state dropped", "OK"), ARCHIVED]).await?;
+    let flags = bucket(ground, &format!("--from torn --at {}", rfc3339(unix_millis())));
+    // The second write makes the archive end after that millisecond.
+    source.expect(&[("SET state behind", "OK"), ARCHIVED, ("SET state last", "OK"), ARCHIVED]).await?;
+    source.ward = None;
+    make_gap(ground, "torn", b"dropped")?;
+    copy.refuses(&flags, &["has a gap", "--restore-to-latest"]).await?;
+    copy.start(&format!("{flags} --restore-to-latest")).await?;
+    copy.expect(&[("GET state", "before")]).await
+}
+
+/// Gives the entries of the log object with this value to an unknown shard. A missing or empty object would be damage, not a gap.
+fn make_gap(ground: &Ground, path: &str, value: &[u8]) -> Result<(), Failure> {
+    let layout = Layout::new(path).map_err(Failure::of("parse a path"))?;
+    for key in ground.store.keys(path)? {
+        let Ok(Name::Log(incarnation, life, seq)) = layout.parse(&key) else { continue };
+        let (object, at) = (ground.store.read(&key)?, LogPlace { incarnation, life, seq });
+        if object.windows(value.len()).any(|window| window == value)
+            && let Ok(End::Footer(footer)) = log_object::decode_end(object.clone().into(), object.len() as u64, at)
+            && let Some(run) = footer.runs.first()
+        {
+            let bytes = object[run.offset as usize..][..run.length as usize].to_vec();
+            let entries = log_object::decode_run(run, bytes.into()).map_err(Failure::of("decode a run"))?;
+            let runs = [Run { shard: ShardId(1), fork_epoch: run.fork_epoch, entries }];
+            return ground.store.write(&key, &log_object::encode(at, footer.confirmed, footer.made, &runs));
+        }
+    }
+    Err(Failure::broken("no log object has the value"))
 }
 
 async fn bad_input_is_refused(mut copy: Site, mut new: Site, ground: &Ground, then: &str) -> Result<(), Failure> {
