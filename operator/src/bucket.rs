@@ -197,7 +197,12 @@ impl Inquiries {
             known.asked = now;
             return known.progress.borrow().clone();
         }
-        let reading = inquiries.values().filter(|inquiry| matches!(*inquiry.progress.borrow(), Inquiry::Reading(_))).count();
+        // An inquiry may fail for days. Meanwhile it delays only those with the same bucket and credentials.
+        let is_ahead = |(other, inquiry): &(&Asked, &Open)| match &*inquiry.progress.borrow() {
+            Inquiry::Reading(problem) => problem.is_none() || (&other.place, &other.version) == (&asked.place, &asked.version),
+            Inquiry::Found(_) => false,
+        };
+        let reading = inquiries.iter().filter(is_ahead).count();
         if reading < INQUIRIES_MAX && inquiries.len() < FINDINGS_MAX {
             let (sender, progress) = watch::channel(Inquiry::Reading(None));
             let task = tasks.spawn(answer(question.clone(), access.clone(), sender));
@@ -462,7 +467,11 @@ mod tests {
     /// As if an object had been told just now that nobody ever was there.
     fn told_nothing(inquiries: &Inquiries, asker: &str) {
         let finding = Finding { read_at: Timestamp::now(), owner: None, plan: None, document: None, keys: Vec::new() };
-        let (_, progress) = watch::channel(Inquiry::Found(Arc::new(finding)));
+        told(inquiries, asker, Inquiry::Found(Arc::new(finding)));
+    }
+
+    fn told(inquiries: &Inquiries, asker: &str, inquiry: Inquiry) {
+        let (_, progress) = watch::channel(inquiry);
         let mut open = inquiries.open.lock().expect("nobody panicked");
         let task = open.1.spawn(std::future::pending());
         let asked = Asked { asker: asker.to_owned(), question: question(), place: access().place, version: access().version };
@@ -484,6 +493,16 @@ mod tests {
         (0..INQUIRIES_MAX).for_each(|number| told_nothing(&inquiries, &number.to_string()));
         inquiries.ask(Timestamp::now(), "next", &question(), &access());
         assert_eq!(inquiries.open.lock().expect("nobody panicked").0.len(), INQUIRIES_MAX + 1);
+    }
+
+    #[tokio::test]
+    async fn failing_credentials_do_not_hold_up_clusters_with_others() {
+        let (inquiries, denied) = (Inquiries::default(), Inquiry::Reading(Some(ObjectError::new(ErrorClass::AccessDenied, "denied"))));
+        (0..INQUIRIES_MAX).for_each(|number| told(&inquiries, &number.to_string(), denied.clone()));
+        for (version, open) in [("1", INQUIRIES_MAX), ("2", INQUIRIES_MAX + 1)] {
+            inquiries.ask(Timestamp::now(), "next", &question(), &Access { version: version.to_owned(), ..access() });
+            assert_eq!(inquiries.open.lock().expect("nobody panicked").0.len(), open);
+        }
     }
 
     #[tokio::test]
