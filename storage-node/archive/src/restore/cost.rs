@@ -11,8 +11,8 @@ use strata_base::ShardId;
 /// The time to download a byte and write it to disk: 1 Gbit/s.
 const DOWNLOAD_NS_PER_BYTE: u64 = 8;
 
-/// The time of a thread to replay a put or a delete, apart from its bytes.
-const REPLAY_NS_PER_ROW: u64 = 2_000;
+/// The time of a thread to replay a put or a delete, apart from its bytes. Most of it is spent waiting for requests and compactions.
+const REPLAY_NS_PER_ROW: u64 = 8_000;
 
 /// The time of a thread to check, copy and flush a byte of log.
 const REPLAY_NS_PER_BYTE: u64 = 4;
@@ -146,8 +146,9 @@ mod tests {
 
     #[test]
     fn an_hour_of_small_writes_keeps_the_restore_and_the_uploads_bounded() {
-        const FILE_BYTES: u64 = 1_500_000_000;
-        const ROW_BYTES: u64 = 70;
+        // The sizes of the benchmark `worst_day`.
+        const FILE_BYTES: u64 = 1_200_000_000;
+        const ROW_BYTES: u64 = 87;
         for (count, threads, rows_per_second) in
             [(1, 2, 100_000), (16, 2, 100_000), (256, 2, 100_000), (1, 16, 300_000), (64, 16, 2_000_000)]
         {
