@@ -159,7 +159,7 @@ pub const SMALL_FILES_PER_PART: u64 = 32;
 /// How many bytes a restore has on their way or waiting to be written at once.
 pub const FETCH_BYTES_MAX: u64 = 96 << 20;
 
-/// How much of a log object's end a restore reads first, in bytes. A smaller object then costs one request for all shards.
+/// How much of a log object's end a restore reads at least, in bytes. A smaller object then costs one request for all shards.
 pub const FETCH_TAIL_BYTES: u64 = 256 << 10;
 
 /// Maximum number of log objects that a restore reads ahead for one shard.

@@ -10,7 +10,7 @@
 //! - Nothing is shown before all is there: a shard is ready when its last entry is applied, and what to do with it is the host's business.
 //! - A damaged or missing object ends the fetch with its key ([`FetchEffect::Failed`]), after it was read again a few times. Every other
 //!   failure of the store is repeated for ever, and shown.
-//! - The log is read after the files, for all shards together, so that a small object costs one request.
+//! - The log is read after the files, for all shards together, so that most objects cost one request.
 //! - Memory is bounded: requests, parts that are being written and runs that wait for their turn share one budget.
 //!
 //! Not done here, and why: no files and no tablets: the host writes, links and applies.
@@ -25,7 +25,7 @@ use crate::{
     Answered, Call, CallId, Entry, Place,
     format::{
         documents::{FileDocument, ParentReference},
-        layout::{Name, ObjectId},
+        layout::{LifeId, Name, ObjectId},
         log_object::{self, End, RunSummary},
     },
     limits::{DAMAGED_READS_MAX, FETCH_BYTES_MAX},
@@ -190,6 +190,8 @@ pub struct Fetch {
     /// Bytes asked for, being written, or waiting for their turn.
     held_bytes: u64,
     held_bytes_max: u64,
+    /// How much of the end of each life's next object is read.
+    tail_bytes: BTreeMap<LifeId, u64>,
     /// How often a part was read in vain, by key and offset, and a whole file.
     reads: BTreeMap<(String, Option<u64>), u32>,
     part_bytes: u64,
@@ -225,6 +227,7 @@ impl Fetch {
             backoff: Backoff::default(),
             held_bytes: 0,
             held_bytes_max: FETCH_BYTES_MAX,
+            tail_bytes: BTreeMap::new(),
             reads: BTreeMap::new(),
             part_bytes,
             progress: Progress::default(),
@@ -406,8 +409,9 @@ impl Fetch {
         };
         let tail_offset = size - tail.len() as u64;
         let (mut filled, mut asks) = (Vec::new(), Vec::new());
-        for &(shard, slot) in slots {
-            match self.shards[&shard].log.run_in(slot, &footer) {
+        let runs = Vec::from_iter(slots.iter().map(|(shard, slot)| self.shards[shard].log.run_in(*slot, &footer)));
+        for (&(shard, slot), run) in slots.iter().zip(runs.iter().cloned()) {
+            match run {
                 None => filled.push((shard, slot, Vec::new(), 0)),
                 Some(run) if run.offset < tail_offset => asks.push(Ask::Run { object: object.clone(), run, shard, slot }),
                 Some(run) => {
@@ -417,6 +421,7 @@ impl Fetch {
                 }
             }
         }
+        self.size_tails(object.at.life, size, runs.iter().flatten());
         self.queue_runs(asks);
         for (shard, slot, entries, bytes) in filled {
             self.fill(shard, slot, entries, bytes);

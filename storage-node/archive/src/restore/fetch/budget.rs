@@ -6,6 +6,7 @@
 use super::{Ask, Fetch, FileFetch, log};
 use crate::{
     Entry,
+    format::{layout::LifeId, log_object::RunSummary},
     limits::{FETCH_BYTES_MAX, FETCH_TAIL_BYTES},
 };
 
@@ -73,16 +74,30 @@ impl Fetch {
         }
     }
 
+    /// Sizes the next reads of a life by an object of `size` bytes. One request brings all needed runs, unless it would be mostly waste.
+    pub(super) fn size_tails<'a>(&mut self, life: LifeId, size: u64, needed: impl Iterator<Item = &'a RunSummary> + Clone) {
+        let Some(first) = needed.clone().map(|run| run.offset).min() else { return };
+        let (span, run_bytes) = (size.saturating_sub(first), needed.clone().map(|run| run.length).sum::<u64>());
+        let decoded_bytes: u64 = needed.map(|run| (run.last - run.first + 1) * DECODED_ENTRY_BYTES).sum();
+        // Half as much again allows for a larger object. The length is also what the budget reserves, so it includes the decoded entries.
+        let length = span + span / 2 + decoded_bytes;
+        let is_worth_it = span <= 3 * run_bytes && length <= self.held_bytes_max / 4;
+        self.tail_bytes.insert(life, if is_worth_it { length.max(FETCH_TAIL_BYTES) } else { FETCH_TAIL_BYTES });
+    }
+
     fn next_log_object(&mut self) -> Option<Ask> {
-        let fits = self.may_read_ahead(FETCH_TAIL_BYTES);
-        let at = log::next_object(self.shards.values().map(|shard| &shard.log)).filter(|_| fits)?;
+        let at = log::next_object(self.shards.values().map(|shard| &shard.log))?;
+        let length = self.tail_bytes.get(&at.life).copied().unwrap_or(FETCH_TAIL_BYTES);
+        if !self.may_read_ahead(length) {
+            return None;
+        }
         let (mut object, mut slots) = (None, Vec::new());
         for (id, shard) in self.shards.iter_mut().filter(|(_, shard)| shard.log.next_object() == Some(at)) {
             let (same, slot) = shard.log.ask()?;
             object = Some(same);
             slots.push((*id, slot));
         }
-        Some(Ask::Tail { object: object?, length: FETCH_TAIL_BYTES, slots })
+        Some(Ask::Tail { object: object?, length, slots })
     }
 }
 
@@ -149,6 +164,40 @@ mod tests {
         assert!(applied.values().all(|index| *index == OBJECTS * run_entries), "{applied:?}");
         assert_eq!(fetch.memory_bytes(), 0);
         peak
+    }
+
+    /// The requests and bytes with which a fetch reads the log of its first shards, among 64. The disk keeps up.
+    fn log_reads(world: &World, shards: usize) -> (u64, u64) {
+        let plan = world.plan(Target::Latest, Options::default()).0.expect("it is whole");
+        let mut fetch = Fetch::of_log(&plan.shards[..shards]).within(8 << 20);
+        let (mut events, mut requests, mut bytes) = (VecDeque::from([FetchEvent::Tick]), 0, 0);
+        while let Some(event) = events.pop_front() {
+            for effect in fetch.step(0, event) {
+                if let FetchEffect::Call(call) = effect {
+                    let response = world.bucket.answer(0, call.request).result.expect("it is there");
+                    (requests, bytes) = (requests + 1, bytes + response.size());
+                    events.push_back(FetchEvent::Answered { id: call.id, answered: Ok(response) });
+                } else if let FetchEffect::Apply { shard, entries } = effect {
+                    events.push_front(FetchEvent::Applied { shard, index: entries[entries.len() - 1].index });
+                }
+            }
+        }
+        assert_eq!(fetch.progress().percent(), 100);
+        (requests, bytes)
+    }
+
+    #[test]
+    fn a_busy_log_costs_about_one_request_per_object_unless_little_of_it_is_needed() {
+        let (world, objects, payload) = (World::new(&[(1, None)]), 200, "x".repeat(6_000));
+        world.put_cluster(1, None, &[1], &Vec::from_iter((0..64).map(|shard| (shard, None, Vec::new()))));
+        for seq in 0..objects {
+            world.put_log(1, 1, seq, &Vec::from_iter((0..64).map(|shard| (shard, 0, vec![entry(seq + 1, (seq + 1) * 1_000, &payload)]))));
+        }
+        // A third of each object lies before the shortest tail, and the first 24 are asked for before any answer.
+        let (requests, _) = log_reads(&world, 64);
+        assert!(requests <= objects + 24 * 24, "{requests} requests");
+        let (_, bytes) = log_reads(&world, 1);
+        assert!(bytes <= objects * (FETCH_TAIL_BYTES + 7_000), "{bytes} bytes");
     }
 
     #[test]
