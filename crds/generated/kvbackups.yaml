@@ -105,7 +105,7 @@ spec:
                 type: array
               conditions:
                 default: []
-                description: The conditions `Complete` and `Failed`.
+                description: The conditions `Complete` and `Failed`, and `LacksColdValues` if a clone could not copy some from its source.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:

@@ -68,7 +68,7 @@ spec:
                     nullable: true
                     type: string
                   abandonColdValues:
-                    description: Lets `abandon` go ahead in a cluster with tiering although no cold values were copied to `path`. They cannot be read afterwards.
+                    description: Gives up the cold values that were not copied to `path`. They cannot be read afterwards. Set it no later than `abandon`.
                     nullable: true
                     type: boolean
                   flushInterval:
@@ -3535,7 +3535,7 @@ spec:
                           description: Name of the hold.
                           type: string
                         state:
-                          description: '`Pending` while the node that cleans up does not report. `TooLate` if the archive no longer keeps the hold''s time or backup; such a hold still pauses the cleanup.'
+                          description: '`Pending` while the node that cleans up does not report, or the bucket is read. `TooLate` if the archive no longer keeps the hold''s time or backup; such a hold still pauses the cleanup.'
                           enum:
                           - Pending
                           - Active
