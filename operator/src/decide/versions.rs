@@ -46,7 +46,8 @@ pub(super) fn recovery_level(seen: &Observation) -> FeatureLevel {
     let catalog = tables::catalog(seen);
     let declared = seen.cluster.spec.feature_level.map(|level| FeatureLevel(level.unsigned_abs()));
     let first = declared.or_else(|| seen.state()?.plan.feature_level).filter(|_| catalog.version == 0);
-    first.map_or(catalog.feature_level, |first| seen.reports.values().map(|report| report.newest_level).fold(first, FeatureLevel::min))
+    let supported = first.map(|first| seen.reports.values().map(|report| report.newest_level).fold(first, FeatureLevel::min));
+    supported.unwrap_or_default().max(catalog.feature_level)
 }
 
 /// The level of the next catalog. The status says why, if that is not the declared one.
