@@ -117,7 +117,8 @@ fn both_halves_of_a_clone_need_its_source_for_the_cold_values_there() {
     node.fill(PARENT.0, 20, 2 * KIB);
     node.freeze_in_parent(PARENT.0, 0, |_| 0);
     node.fails = Box::new(|request| ranged_bytes(request).is_some());
-    split(&mut node, None);
+    let point = split(&mut node, None);
+    publish(&mut node, point);
     pass_ten_seconds(&mut node);
     assert_eq!(source_needs(&node), [Some(SourceNeed::ColdValues), Some(SourceNeed::ColdValues)]);
 }
@@ -125,6 +126,7 @@ fn both_halves_of_a_clone_need_its_source_for_the_cold_values_there() {
 #[test]
 fn neither_half_of_a_clone_needs_its_source_for_a_checkpoint() {
     let mut node = splittable();
-    split(&mut node, None);
+    let point = split(&mut node, None);
+    publish(&mut node, point);
     node.run_until("the source is not needed", |node| source_needs(node) == [None, None]);
 }
