@@ -53,7 +53,8 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
     }
     restores::check_around_splits(&sim.cx, &sim.cluster, &sim.checkers.replicas)?;
 
-    let pins = &segments(sim) - &damaged;
+    // Both halves may have made segments since the split.
+    let pins = &(&segments(sim) - &damaged) - &(&used_by(sim, parent) | &used_by(sim, child));
     must_live(pins.len() >= lent.len(), || format!("the child needs {lent:?}, and has only the pins {pins:?}"))?;
     sim.cx.tell("the segments are repaired");
     damaged.iter().for_each(|segment| invert(sim, segment));

@@ -104,7 +104,7 @@ fn operators_recover_a_lost_quorum() -> Result<(), Failure> {
 fn a_quorum_that_is_lost_during_a_split_is_recovered() -> Result<(), Failure> {
     use SplitStage::{Archived, Published, Replicated, Unarchived};
     let fits = |of: &Options| {
-        let is_plain = of.disaster.is_none() && of.adds_archive_micros.is_none() && of.archive_bound.is_none();
+        let is_plain = of.adds_archive_micros.is_none() && of.archive_bound.is_none();
         of.loses_quorum && of.starts_at_newest_level && (of.nodes, of.replicas) == (3, 3) && is_plain
     };
     for (has_bucket, stage) in
@@ -115,7 +115,7 @@ fn a_quorum_that_is_lost_during_a_split_is_recovered() -> Result<(), Failure> {
             let mut run = if has_bucket { with_one_loss(seed) } else { without_bucket(seed) };
             // Faults may change the number of nodes.
             run.faults.clear();
-            (run.options.splits, run.options.loses_quorum_in_split) = (Some(0), Some(stage));
+            (run.options.splits, run.options.loses_quorum_in_split, run.options.disaster) = (Some(0), Some(stage), None);
             fits(&run.options).then_some(run)
         };
         check_runs(draw, |of| of.recoveries > 0 && of.splits > 0)?;
