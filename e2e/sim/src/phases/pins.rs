@@ -13,7 +13,10 @@ use crate::{
 };
 use bytes::Bytes;
 use std::collections::BTreeSet;
-use strata_archive::{format::layout::Name, store::MemoryObjects};
+use strata_archive::{
+    format::{layout::Name, segment::SegmentWriter},
+    store::MemoryObjects,
+};
 use strata_base::{FeatureLevel, ShardId, TableId};
 use strata_e2e::history::Call;
 use strata_kv::slot::slot_of;
@@ -53,8 +56,8 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
     }
     restores::check_around_splits(&sim.cx, &sim.cluster, &sim.checkers.replicas)?;
 
-    // Both halves may have made segments since the split.
-    let pins = &(&segments(sim) - &damaged) - &(&used_by(sim, parent) | &used_by(sim, child));
+    let empty = Some(SegmentWriter::default().finish());
+    let pins = BTreeSet::from_iter(segments(sim).into_iter().filter(|key| store(sim).peek(key) == empty));
     must_live(pins.len() >= lent.len(), || format!("the child needs {lent:?}, and has only the pins {pins:?}"))?;
     sim.cx.tell("the segments are repaired");
     damaged.iter().for_each(|segment| invert(sim, segment));

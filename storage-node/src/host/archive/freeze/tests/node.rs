@@ -7,7 +7,7 @@ use crate::{
     host::{
         Effect, Event, FilesWork, Host, TierSettings,
         archive::object_calls::Requester,
-        pack,
+        count_foreign, pack,
         shard::{ReplicaStatus, request_of},
         testing::{add_bucket, host_with_voters},
     },
@@ -288,6 +288,11 @@ impl Node {
                         let (sender, receiver) = sync_channel(1);
                         let moment: Box<dyn TabletMoment> = Box::new(CountingMoment(moment, self.starts.clone()));
                         pack(shard, attempt, (moment, search), move |done| drop(sender.send(done)));
+                        events.push(Event::Files(Box::new(receiver.recv().expect("memory is read at once"))));
+                    }
+                    Effect::Files(FilesWork::CountForeign { shard, slots, index, moment }) if self.has_workers => {
+                        let (sender, receiver) = sync_channel(1);
+                        count_foreign(shard, slots, index, moment, move |done| drop(sender.send(done)));
                         events.push(Event::Files(Box::new(receiver.recv().expect("memory is read at once"))));
                     }
                     Effect::Call(call) if call.request.key().contains("/seg/") => self.asked.push(call),
