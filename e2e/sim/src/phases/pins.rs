@@ -47,7 +47,8 @@ pub(super) fn play(sim: &mut Simulation) -> Result<(), Violation> {
         sim.cluster.nodes[leader].restart_after(&mut sim.cx, SECOND);
     }
     sim.run_for(SERVING_BOUND)?;
-    let lent = &used_by(sim, child) - &used_by(sim, parent);
+    // The child has made segments of its own by now.
+    let lent = &(&used_by(sim, child) & &damaged) - &used_by(sim, parent);
     must_live(!lent.is_empty(), || "the parent has detached no segment that the child needs".to_owned())?;
     trim(sim)?;
     trim(sim)?;
