@@ -16,9 +16,17 @@ pub fn example(name: &str) -> Result<String, Failure> {
     std::fs::read_to_string(&path).map_err(Failure::of(format!("read {}", path.display())))
 }
 
+/// The example without its rule of one pod per machine: the demo grows to four nodes on three machines.
+fn sharing_machines(manifest: &str) -> Result<String, Failure> {
+    let (Some(start), Some(end)) = (manifest.find("  # Never two pods"), manifest.find("  archive:\n")) else {
+        return Err(Failure::broken("cluster.yaml has no anti-affinity before its archive: adapt the demo to it"));
+    };
+    Ok([&manifest[..start], &manifest[end..]].concat())
+}
+
 /// Applies the object store and the cluster, and waits until it is Ready; gives the cluster's manifest.
 pub async fn first(cluster: &Cluster, endpoint: &str, wish: &Wish) -> Done<String> {
-    let mut manifest = example("cluster.yaml")?;
+    let mut manifest = sharing_machines(&example("cluster.yaml")?)?;
     if wish.has_archive {
         let store = with(&example("object-store.yaml")?, "https://s3.example.com", endpoint)?;
         let store = with(&store, "accessKeyID: replace-me", &format!("accessKeyID: {ACCESS_KEY}"))?;
