@@ -79,6 +79,9 @@ pub const PUBLISH_RETRY_MS: u64 = 1_000;
 /// The size of a part of an upload or of a ranged read, in bytes. S3 wants at least 5 MiB for all parts but the last.
 pub const PART_BYTES: u64 = 8 << 20;
 
+/// The smallest congestion window, in bytes. Whole parts then go one at a time, and small requests still overlap.
+pub const CONGESTION_BYTES_MIN: u64 = PART_BYTES / 2;
+
 /// How many parts a checkpoint has on their way at once.
 pub const CHECKPOINT_PARTS_MAX: usize = 3;
 

@@ -9,7 +9,7 @@
 //!   start which it has. A file counts as finished when [`FetchEffect::FinishFile`] was carried out, whole and synced.
 //! - Nothing is shown before all is there: a shard is ready when its last entry is applied, and what to do with it is the host's business.
 //! - A damaged or missing object ends the fetch with its key ([`FetchEffect::Failed`]), after it was read again a few times. Every other
-//!   failure of the store is repeated for ever, and shown.
+//!   failure of the store is repeated for ever, with fewer bytes in flight, and shown.
 //! - The log is read after the files, for all shards together, so that most objects cost one request.
 //! - Memory is bounded: requests, parts that are being written and runs that wait for their turn share one budget.
 //!
@@ -30,7 +30,7 @@ use crate::{
     },
     limits::{DAMAGED_READS_MAX, FETCH_BYTES_MAX},
     store::{ErrorClass, ObjectError, Range, Request, Response},
-    task::calls::{Backoff, Calls},
+    task::calls::{Backoff, Calls, CongestionWindow},
 };
 use budget::DECODED_ENTRY_BYTES;
 use bytes::Bytes;
@@ -187,6 +187,9 @@ pub struct Fetch {
     queue: VecDeque<Ask>,
     calls: Calls<Ask>,
     backoff: Backoff,
+    window: CongestionWindow,
+    /// The share of `calls` in `held_bytes`.
+    in_flight_bytes: u64,
     /// Bytes asked for, being written, or waiting for their turn.
     held_bytes: u64,
     held_bytes_max: u64,
@@ -225,6 +228,8 @@ impl Fetch {
             queue: VecDeque::new(),
             calls: Calls::default(),
             backoff: Backoff::default(),
+            window: CongestionWindow::UNBOUNDED,
+            in_flight_bytes: 0,
             held_bytes: 0,
             held_bytes_max: FETCH_BYTES_MAX,
             tail_bytes: BTreeMap::new(),
@@ -312,9 +317,11 @@ impl Fetch {
             shard.advance(*id, effects);
         }
         while self.backoff.is_due(now_ms)
+            && self.window.has_room(self.in_flight_bytes)
             && let Some(ask) = self.take_next()
         {
             self.held_bytes += ask.memory_bytes();
+            self.in_flight_bytes += ask.memory_bytes();
             let (place, key, range) = self.request(&ask);
             let id = self.calls.begin(ask);
             effects.push(FetchEffect::Call(Call { id, place, request: Request::Get { key, range } }));
@@ -338,6 +345,7 @@ impl Fetch {
     fn answered(&mut self, now_ms: u64, ask: Ask, answered: Answered, effects: &mut Vec<FetchEffect>) {
         let (_, key, range) = self.request(&ask);
         self.held_bytes -= ask.memory_bytes();
+        self.in_flight_bytes -= ask.memory_bytes();
         let result = match answered {
             Ok(Response::Bytes { bytes, size }) => self.got(&ask, &key, (bytes, size), effects),
             Ok(_) => Err(ObjectError::new(ErrorClass::Internal, format!("{key}: not an answer to a read"))),
@@ -347,6 +355,7 @@ impl Fetch {
         let Err(error) = result else {
             self.reads.remove(&(key, Some(from)));
             self.backoff.succeed();
+            self.window.grow(ask.memory_bytes());
             self.problem = None;
             return;
         };
@@ -363,6 +372,7 @@ impl Fetch {
             self.fail(key, error, effects);
         } else {
             self.backoff.fail(now_ms);
+            self.window.shrink(self.held_bytes_max);
             self.problem = Some(error);
             self.queue.push_front(ask);
         }

@@ -1,6 +1,6 @@
 //! Requests under way, and when failed ones are repeated.
 
-use crate::limits::{RETRY_MS_MAX, RETRY_MS_MIN};
+use crate::limits::{CONGESTION_BYTES_MIN, RETRY_MS_MAX, RETRY_MS_MIN};
 use std::collections::BTreeMap;
 
 /// Names a request within its machine; never used twice.
@@ -69,6 +69,31 @@ impl Backoff {
 
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         self.due_ms <= now_ms
+    }
+}
+
+/// Bounds the bytes in flight after a failure. Requests share a link, so on a slow one all of them would miss their deadline, again and again.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CongestionWindow {
+    bytes: u64,
+}
+
+impl CongestionWindow {
+    pub(crate) const UNBOUNDED: CongestionWindow = CongestionWindow { bytes: u64::MAX };
+
+    /// Halves it. `bytes_max` is the machine's own bound on the bytes in flight.
+    pub(crate) fn shrink(&mut self, bytes_max: u64) {
+        self.bytes = (self.bytes.min(bytes_max) / 2).max(CONGESTION_BYTES_MIN);
+    }
+
+    /// It grows slowly, since a window that is too large loses all its requests.
+    pub(crate) fn grow(&mut self, transferred_bytes: u64) {
+        self.bytes = self.bytes.saturating_add(transferred_bytes / 8);
+    }
+
+    /// Whether another request may be sent, of any size.
+    pub(crate) fn has_room(&self, in_flight_bytes: u64) -> bool {
+        in_flight_bytes < self.bytes
     }
 }
 

@@ -219,3 +219,23 @@ fn reads_of_many_parts_that_end_early_do_not_add_up_to_damage() {
         node.check();
     }
 }
+
+#[test]
+fn a_link_too_slow_for_all_parts_together_gets_fewer_and_then_more_again() {
+    let (part, size) = (Bytes::from(vec![0_u8; 1 << 20]), 24 << 20);
+    let file = FileDocument { name: "000009.sst".into(), object: ObjectId(9), size, crc32: 0 };
+    let mut fetch = Fetch::of_file(&crate::testing::at(1), &file, part.len() as u64);
+    let id_of = |effect: FetchEffect| if let FetchEffect::Call(call) = effect { Some(call.id) } else { None };
+    let (mut sent, mut rounds) = (Vec::<CallId>::new(), Vec::new());
+    for now_ms in (0..7_u64).map(|round| round * 30_000) {
+        sent.extend(fetch.step(now_ms, FetchEvent::Tick).into_iter().filter_map(id_of));
+        rounds.push(sent.len());
+        // The link carries six parts within a deadline.
+        let timeout = ObjectError::new(ErrorClass::Timeout, "no answer");
+        let answered: Answered = if sent.len() <= 6 { Ok(Response::Bytes { bytes: part.clone(), size }) } else { Err(timeout) };
+        for id in std::mem::take(&mut sent) {
+            sent.extend(fetch.step(now_ms, FetchEvent::Answered { id, answered: answered.clone() }).into_iter().filter_map(id_of));
+        }
+    }
+    assert_eq!(rounds, [24, 4, 5, 6, 6, 3, 0]);
+}
