@@ -21,9 +21,9 @@ use crate::{
         documents::{CheckpointDocument, Digest, Document, FileDocument},
         layout::{FileKind, Layout, Name, ObjectId, checkpoint_tag},
     },
-    limits::CHECKPOINT_PARTS_MAX,
+    limits::{CHECKPOINT_PARTS_MAX, PART_BYTES},
     store::{ErrorClass, ObjectError, Part, Request, Response},
-    task::calls::{Backoff, Calls},
+    task::calls::{Backoff, Calls, CongestionWindow},
 };
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
@@ -56,7 +56,7 @@ pub struct CheckpointRequest {
     pub previous: Option<CheckpointDocument>,
     /// A random number of this attempt.
     pub nonce: u128,
-    /// The size of a part of an upload, in bytes: a longer file is uploaded in several. [`crate::limits::PART_BYTES`], but in a simulation.
+    /// The size of a part of an upload, in bytes: a longer file is uploaded in several. [`PART_BYTES`], but in a simulation.
     pub part_bytes: u64,
 }
 
@@ -173,6 +173,7 @@ pub struct Checkpoint {
     /// Maximum number of reads and requests in flight.
     parts_max: usize,
     backoff: Backoff,
+    window: CongestionWindow,
     proposed: bool,
     ended: bool,
     problem: Option<ObjectError>,
@@ -236,6 +237,7 @@ impl Checkpoint {
             calls: Calls::default(),
             parts_max: CHECKPOINT_PARTS_MAX,
             backoff: Backoff::default(),
+            window: CongestionWindow::UNBOUNDED,
             proposed: false,
             ended: false,
             problem: None,
@@ -303,14 +305,18 @@ impl Checkpoint {
             CheckpointEvent::Agreed => {}
             CheckpointEvent::FileRead { name, offset, bytes } => self.file_read(name, offset, bytes, &mut effects),
             CheckpointEvent::Answered { id, answered } => {
+                let before_bytes = self.memory_bytes();
                 if let Some(ask) = self.calls.end(id) {
+                    let sent_bytes = before_bytes - self.memory_bytes();
                     match self.answered(ask, answered, &mut effects) {
                         Ok(()) => {
                             self.backoff.succeed();
+                            self.window.grow(sent_bytes);
                             self.problem = None;
                         }
                         Err(error) => {
                             self.backoff.fail(now_ms);
+                            self.window.shrink(self.parts_max as u64 * PART_BYTES);
                             self.problem = Some(error);
                         }
                     }
@@ -326,6 +332,7 @@ impl Checkpoint {
     fn advance(&mut self, now_ms: u64, effects: &mut Vec<CheckpointEffect>) {
         while self.calls.len() + self.reading.len() < self.parts_max
             && self.backoff.is_due(now_ms)
+            && self.window.has_room(self.memory_bytes())
             && let Some(work) = self.work.pop_front()
         {
             self.hand_out(work, effects);

@@ -1,6 +1,5 @@
 use super::*;
 use crate::{
-    limits::PART_BYTES,
     store::{FaultyObjects, MemoryObjects, PerMille, SimulatedObjects, Upload},
     testing::{INCARNATION, Simulated, layout, place},
 };
@@ -225,4 +224,20 @@ fn a_store_that_fails_only_delays() {
         let run = run(Checkpoint::new(request(&disk, 0, None)), &disk, store, usize::MAX);
         check_references(run.store.bucket(), &[(0, &disk)]);
     }
+}
+
+#[test]
+fn parts_that_timed_out_together_are_sent_again_one_at_a_time() {
+    let disk = disk(&["1.sst", "2.sst", "3.sst"].map(|name| (name, PART_BYTES as usize, 1)));
+    let mut checkpoint = Checkpoint::new(request(&disk, 0, None));
+    assert_eq!(checkpoint.step(0, CheckpointEvent::Tick).len(), 3);
+    let mut sent = Vec::new();
+    for (name, bytes) in disk {
+        sent.extend(checkpoint.step(0, CheckpointEvent::FileRead { name, offset: 0, bytes: Ok(bytes) }));
+    }
+    for effect in sent {
+        let CheckpointEffect::Call(Call { id, .. }) = effect else { panic!("each part is sent") };
+        checkpoint.step(30_000, CheckpointEvent::Answered { id, answered: Err(ObjectError::new(ErrorClass::Timeout, "no answer")) });
+    }
+    assert_eq!(checkpoint.step(60_000, CheckpointEvent::Tick).len(), 1);
 }
