@@ -684,7 +684,8 @@ pub const OBJECT_REQUESTS_RESERVED: usize = 8;
 /// How long a small request to an object store may take before it is repeated beside itself, in milliseconds.
 pub const HEDGE_MILLIS: u64 = 1_000;
 
-/// The largest request that is repeated beside itself, in bytes. Copies of larger ones would choke a slow link.
+/// The largest request that is repeated beside itself, in bytes. Copies of larger ones would choke a slow link. A longer read of an object's
+/// end counts as several requests.
 pub const HEDGED_BYTES_MAX: u64 = 512 << 10;
 
 /// Such repetitions at the same time, for the archive and again for clients' reads of cold values.

@@ -9,6 +9,7 @@ use crate::{config, limits};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
+    time::Duration,
 };
 use strata_archive::{
     Answered, Call, Place,
@@ -105,8 +106,9 @@ impl ObjectStores {
         let span = child_span!(&spans::current(), "request", otel.name = operation(request), key = request.key(), bytes = request.size());
         let ask = async {
             let bucket = self.bucket(&call.place)?;
-            let answered = match hedge::patience(&call.request) {
-                Some(patience) => hedge::hedged(patience, &self.inner.hedges, || bucket.call(call.request.clone())).await,
+            let patience = Duration::from_millis(limits::HEDGE_MILLIS);
+            let answered = match hedge::weight(&call.request) {
+                Some(weight) => hedge::hedged(patience, weight, &self.inner.hedges, || bucket.call(call.request.clone())).await,
                 None => bucket.call(call.request).await,
             };
             match &answered {
@@ -158,7 +160,6 @@ fn is_at(place: &Place, store: &config::Archive) -> bool {
 
 #[cfg(feature = "s3")]
 fn open(settings: &config::Archive, bucket: &str) -> Result<Arc<dyn Objects>, ObjectError> {
-    use std::time::Duration;
     use strata_archive::store::{S3Objects, S3Settings};
     Ok(Arc::new(S3Objects::new(S3Settings {
         endpoint: settings.endpoint.clone(),
@@ -181,7 +182,7 @@ fn open(settings: &config::Archive, bucket: &str) -> Result<Arc<dyn Objects>, Ob
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::{sync::mpsc::sync_channel, time::Duration};
+    use std::sync::mpsc::sync_channel;
     use strata_archive::{CallId, store::Request};
 
     fn stores(runtime: Handle) -> ObjectStores {
