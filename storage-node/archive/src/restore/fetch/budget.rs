@@ -76,7 +76,13 @@ impl Fetch {
 
     /// Sizes the next reads of a life by an object of `size` bytes. One request brings all needed runs, unless it would be mostly waste.
     pub(super) fn size_tails<'a>(&mut self, life: LifeId, size: u64, needed: impl Iterator<Item = &'a RunSummary> + Clone) {
-        let Some(first) = needed.clone().map(|run| run.offset).min() else { return };
+        let Some(first) = needed.clone().map(|run| run.offset).min() else {
+            // A small object wastes nothing, however much is asked for.
+            if size > FETCH_TAIL_BYTES {
+                self.tail_bytes.remove(&life);
+            }
+            return;
+        };
         let (span, run_bytes) = (size.saturating_sub(first), needed.clone().map(|run| run.length).sum::<u64>());
         let decoded_bytes: u64 = needed.map(|run| (run.last - run.first + 1) * DECODED_ENTRY_BYTES).sum();
         // Half as much again allows for a larger object. The length is also what the budget reserves, so it includes the decoded entries.
@@ -198,6 +204,16 @@ mod tests {
         assert!(requests <= objects + 24 * 24, "{requests} requests");
         let (_, bytes) = log_reads(&world, 1);
         assert!(bytes <= objects * (FETCH_TAIL_BYTES + 7_000), "{bytes} bytes");
+    }
+
+    #[test]
+    fn a_large_object_without_a_needed_run_ends_long_tails() {
+        for (size, expected) in [(1_000, Some(6 << 20)), (4 << 20, None)] {
+            let mut fetch = Fetch::empty(PART_BYTES);
+            fetch.tail_bytes.insert(LifeId(1), 6 << 20);
+            fetch.size_tails(LifeId(1), size, std::iter::empty());
+            assert_eq!(fetch.tail_bytes.get(&LifeId(1)).copied(), expected);
+        }
     }
 
     #[test]
