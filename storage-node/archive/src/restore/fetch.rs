@@ -8,8 +8,9 @@
 //! - Finished files are not fetched twice: the host keeps them under the ids of their objects, which are never used again, and says at the
 //!   start which it has. A file counts as finished when [`FetchEffect::FinishFile`] was carried out, whole and synced.
 //! - Nothing is shown before all is there: a shard is ready when its last entry is applied, and what to do with it is the host's business.
-//! - A damaged or missing object ends the fetch with its key ([`FetchEffect::Failed`]), after it was read again a few times. Every other
-//!   failure of the store is repeated for ever, with fewer bytes in flight, and shown.
+//! - A damaged or missing object ends the fetch with its key ([`FetchEffect::Failed`]). A damaged one is first read again a few times; a
+//!   missing one is not, since stores are strongly consistent.
+//! - Every other failure of the store is repeated for ever, with fewer bytes in flight, and shown.
 //! - The log is read after the files, for all shards together, so that most objects cost one request.
 //! - Memory is bounded: requests, parts that are being written and runs that wait for their turn share one budget.
 //!

@@ -180,6 +180,9 @@ fn a_damaged_or_missing_object_ends_it_with_the_key_and_shows_nothing() {
             let error = run(&plan, &mut node, world.bucket.fork(), PerMille::default(), 1, usize::MAX).expect_err("it fails");
             assert!(error.contains(&key) && error.contains(if damage { "Damaged" } else { "NotFound" }), "{error}");
             assert!(node.ready.len() < SHARDS.len());
+            if !key.contains("/log/") {
+                assert_eq!(node.gets.iter().filter(|got| **got == key).count(), if damage { DAMAGED_READS_MAX as usize } else { 1 });
+            }
             let repaired = super::tests::world().bucket;
             let mut again = Node { finished: node.finished, ..Node::default() };
             assert_eq!(run(&plan, &mut again, repaired, PerMille::default(), 1, usize::MAX), Ok(true), "it can be run again after repair");
