@@ -215,7 +215,7 @@ pub enum FilesDone {
         /// The new shard.
         shard: ShardId,
         /// How far it is now.
-        result: Result<Applied, String>,
+        result: Result<Applied, ReplayError>,
     },
     /// A tablet is durable.
     Sealed {
@@ -291,15 +291,26 @@ pub fn supply_file(attempt: u64, tablet: &dyn Tablet, name: &str, supply: Supply
     FilesDone::Supplied { attempt, offset, result: tablet.supply(name, supply).map_err(|error| error.to_string()) }
 }
 
+/// Why entries were not replayed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReplayError {
+    /// An entry of the archive is missing or cannot be decoded.
+    #[error("{0}")]
+    Damaged(String),
+    /// This node cannot write the tablet.
+    #[error("{0}")]
+    DiskFailed(String),
+}
+
 /// Applies archived entries to a tablet, as their shard applied them. What the parent agreed on is its own business.
-pub fn replay(tablet: &Arc<dyn Tablet>, mut applied: Applied, entries: Vec<Entry>) -> Result<Applied, String> {
+pub fn replay(tablet: &Arc<dyn Tablet>, mut applied: Applied, entries: Vec<Entry>) -> Result<Applied, ReplayError> {
     let mut changes = Vec::new();
     for entry in entries {
         if entry.index <= applied.index {
             continue;
         }
         if entry.index != applied.index + 1 {
-            return Err(format!("entry {} follows entry {}: the log has a hole", entry.index, applied.index));
+            return Err(ReplayError::Damaged(format!("entry {} follows entry {}: the log has a hole", entry.index, applied.index)));
         }
         (applied.index, applied.term) = (entry.index, entry.term);
         applied.hlc = applied.hlc.max(entry.hlc);
@@ -307,7 +318,8 @@ pub fn replay(tablet: &Arc<dyn Tablet>, mut applied: Applied, entries: Vec<Entry
         if entry.payload.is_empty() {
             continue;
         }
-        let decoded = LogEntry::decode(entry.payload).map_err(|error| format!("cannot replay entry {}: {error}", entry.index))?;
+        let decoded = LogEntry::decode(entry.payload)
+            .map_err(|error| ReplayError::Damaged(format!("cannot replay entry {}: {error}", entry.index)))?;
         if let LogEntry::Commands(commands) = decoded {
             for effect in commands.effects {
                 apply_effect(effect, &mut changes, &mut applied.counts);
@@ -315,7 +327,7 @@ pub fn replay(tablet: &Arc<dyn Tablet>, mut applied: Applied, entries: Vec<Entry
         }
     }
     changes.push(TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode()));
-    tablet.write(changes).map_err(|error| error.to_string())?;
+    tablet.write(changes).map_err(|error| ReplayError::DiskFailed(error.to_string()))?;
     Ok(applied)
 }
 

@@ -1,7 +1,7 @@
 //! Replays a shard's log, and stops at the entry of its digest to compare.
 
 use super::Failure;
-use crate::{agreement::LogEntry, descriptor::Applied, host};
+use crate::{descriptor::Applied, host};
 use std::sync::Arc;
 use strata_archive::Entry;
 use strata_base::ShardId;
@@ -46,11 +46,10 @@ impl Replay {
             if self.digest.as_ref().is_some_and(|digest| entry.index > digest.index) {
                 self.compare_once()?;
             }
-            let (follows, payload) = (entry.index <= self.applied.index + 1, entry.payload.clone());
-            self.applied = host::replay(&self.tablet, self.applied, vec![entry]).map_err(|error| {
+            self.applied = host::replay(&self.tablet, self.applied, vec![entry]).map_err(|error| match error {
                 // The planner has refused the formats of newer builds.
-                let is_sound = follows && (payload.is_empty() || LogEntry::decode(payload).is_ok());
-                if is_sound { Failure::of_scratch(error) } else { Failure::Unsound(format!("shard {shard}: {error}")) }
+                host::ReplayError::Damaged(message) => Failure::Unsound(format!("shard {shard}: {message}")),
+                host::ReplayError::DiskFailed(message) => Failure::of_scratch(message),
             })?;
         }
         Ok(())

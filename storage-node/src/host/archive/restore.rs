@@ -21,7 +21,7 @@ use super::{
 use crate::{
     descriptor::{Applied, Descriptor},
     host::{
-        Effect, FilesDone, FilesWork,
+        Effect, FilesDone, FilesWork, ReplayError,
         event::refused,
         mail::message::Task,
         shard::{Origins, Restored},
@@ -336,11 +336,14 @@ impl Archiver {
                 Ok(None)
             }
             FilesDone::Replayed { shard, result } => {
-                let (Some(parent), Ok(applied)) = (parent_of(shard), &result) else {
-                    return self.fail_restore(attempt, "Damaged".to_owned(), result.err().unwrap_or_default());
+                let Some(parent) = parent_of(shard) else { return };
+                let applied = match result {
+                    Ok(applied) => applied,
+                    Err(ReplayError::Damaged(message)) => return self.fail_restore(attempt, "Damaged".to_owned(), message),
+                    Err(ReplayError::DiskFailed(message)) => return self.fail_restore(attempt, "DiskFailed".to_owned(), message),
                 };
                 if let Some(built) = restore.tablets.get_mut(&parent) {
-                    built.1 = *applied;
+                    built.1 = applied;
                 }
                 Ok(Some(FetchEvent::Applied { shard: parent, index: applied.index }))
             }

@@ -60,3 +60,23 @@ fn a_restore_makes_way_for_snapshots_once_all_its_shards_run_without_it() {
         assert_eq!(takes_snapshots, [false, false, led == shards.len()]);
     }
 }
+
+#[test]
+fn a_failed_replay_blames_the_archive_only_for_its_entries() {
+    let [own, other] = [1, 2].map(|ordinal| ShardId::derive(1, 0, ordinal));
+    let failed = |class: &str| RestoreState::Failed { class: class.to_owned(), message: "why".to_owned() };
+    for (shard, result, expected) in [
+        (own, Err(ReplayError::Damaged("why".to_owned())), failed("Damaged")),
+        (own, Err(ReplayError::DiskFailed("why".to_owned())), failed("DiskFailed")),
+        (other, Ok(EMPTY), RestoreState::Fetching),
+    ] {
+        let mut host = host_with_voters(3);
+        add_bucket(&mut host, tier());
+        let (archiver, mut cx) = host.archiver_mut();
+        assert_eq!(archiver.order_restore(&mut cx, order_for(&[own])), Answer::Accepted);
+        let restore = archiver.restore.as_mut().expect("it was ordered");
+        (restore.fetch, restore.state) = (Some(Fetch::of_log(std::iter::empty())), RestoreState::Fetching);
+        archiver.on_fetched_files(&mut cx, FilesDone::Replayed { shard, result });
+        assert_eq!(archiver.restore.as_ref().expect("it stays").state, expected);
+    }
+}

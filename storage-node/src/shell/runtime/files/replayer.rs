@@ -5,7 +5,7 @@
 
 use crate::{
     descriptor::Applied,
-    host::{replay, seal},
+    host::{ReplayError, replay, seal},
     memory::{Account, Purpose},
 };
 use std::{
@@ -55,16 +55,16 @@ impl Replayer {
         tablet: &Arc<dyn Tablet>,
         mut applied: Applied,
         entries: Vec<Entry>,
-    ) -> Result<Applied, String> {
+    ) -> Result<Applied, ReplayError> {
         let (mut entries, mut reserved) = (entries.into_iter(), self.account.reserve(Purpose::Transfers));
         while let Some((batch, bytes)) = next_batch(&mut entries) {
             // For RocksDB's copy. The fetch counts the entries themselves.
             reserved.resize(bytes as usize);
             applied = replay(tablet, applied, batch)?;
-            let total_bytes = self.count_write(shard, tablet, bytes)?;
+            let total_bytes = self.count_write(shard, tablet, bytes).map_err(ReplayError::DiskFailed)?;
             // Each compaction of a few small files would rewrite the whole level below them.
             if total_bytes >= LONG_REPLAY_BYTES && total_bytes - bytes < LONG_REPLAY_BYTES {
-                defer_compactions(tablet.as_ref(), true)?;
+                defer_compactions(tablet.as_ref(), true).map_err(ReplayError::DiskFailed)?;
             }
         }
         Ok(applied)
