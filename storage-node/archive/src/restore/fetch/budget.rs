@@ -217,6 +217,20 @@ mod tests {
     }
 
     #[test]
+    fn a_life_is_not_read_again_for_a_shard_that_moved_to_it() {
+        let world = World::new(&[(1, None)]);
+        world.put_cluster(1, None, &[1, 2], &[(7, None, Vec::new()), (8, None, Vec::new())]);
+        for seq in 0..20 {
+            world.put_log(1, 1, seq, &[(7, 0, vec![entry(seq + 1, (seq + 1) * 1_000, "x")])]);
+        }
+        for seq in 0..5 {
+            let run = |index: u64| vec![entry(index, (seq + 21) * 1_000, "x")];
+            world.put_log(1, 2, seq, &[(7, 0, run(seq + 21)), (8, 0, run(seq + 1))]);
+        }
+        assert_eq!(log_reads(&world, 2).0, 25);
+    }
+
+    #[test]
     fn a_fetch_ends_and_holds_its_budget_and_one_run_at_most() {
         for (shards, run_entries, payload_bytes) in [(1, 40, 20_000), (1, 12_000, 4), (1, 1, 3 << 20), (64, 1, 20_000), (8, 1, 500_000)] {
             let peak = peak_bytes(shards, run_entries, payload_bytes);

@@ -11,7 +11,7 @@ use crate::{
     limits::{FETCH_SLOTS_MAX, LOG_OBJECT_BYTES},
     restore::Step,
 };
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::IncarnationId;
 
 /// A log object in its bucket.
@@ -27,6 +27,8 @@ pub(super) struct ShardLog {
     steps: Vec<Step>,
     /// The step of the next object to ask for, and how many of its objects were asked for.
     next: (usize, u64),
+    /// The steps with which the shard moves to another life.
+    moves: Vec<usize>,
     slots: VecDeque<Slot>,
     /// The number of the first of `slots`.
     first_slot: u64,
@@ -41,7 +43,8 @@ struct Slot {
 
 impl ShardLog {
     pub(super) fn new(steps: Vec<Step>) -> ShardLog {
-        ShardLog { steps, next: (0, 0), slots: VecDeque::new(), first_slot: 0 }
+        let moves = (1..steps.len()).filter(|step| steps[*step].place.object.life != steps[*step - 1].place.object.life).collect();
+        ShardLog { steps, next: (0, 0), moves, slots: VecDeque::new(), first_slot: 0 }
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -55,6 +58,11 @@ impl ShardLog {
     pub(super) fn next_object(&self) -> Option<LogPlace> {
         let first = self.steps.get(self.next.0)?.place.object;
         Some(LogPlace { seq: first.seq + self.next.1, ..first })
+    }
+
+    /// The objects at which the shard has yet to join a life.
+    fn arrivals(&self) -> impl Iterator<Item = LogPlace> {
+        self.moves.iter().filter(|step| **step > self.next.0).map(|step| self.steps[*step].place.object)
     }
 
     /// Opens a slot for the next object.
@@ -105,13 +113,19 @@ impl ShardLog {
 
 /// The object to read next. Within a life it is the first one that a shard waits for, so that shards which are behind catch up and then share
 /// requests. Among lives it is the one whose shards have the fewest open slots.
-pub(super) fn next_object<'a>(logs: impl Iterator<Item = &'a ShardLog>) -> Option<LogPlace> {
+///
+/// A life waits where a shard has yet to join it, or it would be read again for that shard. This cannot deadlock: if all lives wait, one goes on,
+/// and open slots drain without any further object.
+pub(super) fn next_object<'a>(logs: impl Iterator<Item = &'a ShardLog> + Clone) -> Option<LogPlace> {
     let mut lives: BTreeMap<(IncarnationId, LifeId), (LogPlace, usize)> = BTreeMap::new();
-    for (at, slots) in logs.filter_map(|log| Some((log.next_object()?, log.slots.len()))) {
+    for (at, slots) in logs.clone().filter_map(|log| Some((log.next_object()?, log.slots.len()))) {
         let first = lives.entry((at.incarnation, at.life)).or_insert((at, slots));
         if at.seq < first.0.seq || (at.seq == first.0.seq && slots > first.1) {
             *first = (at, slots);
         }
     }
-    lives.into_values().min_by_key(|(_, slots)| *slots).filter(|(_, slots)| *slots < FETCH_SLOTS_MAX).map(|(at, _)| at)
+    let is_reached = |at: &LogPlace| lives.get(&(at.incarnation, at.life)).is_some_and(|(next, _)| at.seq <= next.seq);
+    let waiting: BTreeSet<_> = logs.flat_map(ShardLog::arrivals).filter(is_reached).map(|at| (at.incarnation, at.life)).collect();
+    let next = lives.into_values().min_by_key(|(at, slots)| (waiting.contains(&(at.incarnation, at.life)), *slots));
+    next.filter(|(_, slots)| *slots < FETCH_SLOTS_MAX).map(|(at, _)| at)
 }
