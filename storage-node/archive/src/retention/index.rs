@@ -3,12 +3,17 @@
 use crate::{
     Call, TaskEvent,
     format::documents::{Backup, BackupIndex, ClusterDocument, IndexReference, ParentReference, Retention},
+    limits::SURVEY_CALLS_MAX,
     read::survey::Source,
     store::ObjectError,
     task::Task,
 };
 use futures_util::future::join_all;
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
+use strata_base::ShardId;
 
 /// Completes a cluster document with the backups of its index.
 #[derive(Debug)]
@@ -64,6 +69,24 @@ impl Source {
         lines.sort_by(|one, other| (one.0.id(), one.1).cmp(&(other.0.id(), other.1)));
         lines.dedup_by(|one, other| one.0.id() == other.0.id());
         lines.into_iter().map(|(line, _)| line).collect()
+    }
+
+    /// Pins the checkpoints of released backups whose records are still there. A reader without the index takes such a record, and no review
+    /// adds the trimmed log to it. The sweep after this review deletes it.
+    pub(super) async fn pin_released(&self, kept: &Retention, pinned: &mut BTreeMap<ShardId, u64>) {
+        if kept.backup_index.is_none() {
+            return;
+        }
+        let (listed, named) = (self.listed_records().await, BTreeSet::from_iter(kept.backup_objects()));
+        let unnamed = Vec::from_iter(listed.difference(&named).copied());
+        for batch in unnamed.chunks(SURVEY_CALLS_MAX) {
+            let records = join_all(batch.iter().map(|object| self.record(*object))).await;
+            let is_released = |record: &Backup| kept.backups.binary_search_by_key(&record.id(), Backup::id).is_err();
+            for (shard, number) in records.into_iter().flatten().filter(is_released).flat_map(|record| record.checkpoints) {
+                let first = pinned.entry(shard).or_insert(number);
+                *first = number.min(*first);
+            }
+        }
     }
 
     /// Writes a new index under the floor that is agreed, if one is due.

@@ -151,6 +151,7 @@ impl Reviewer {
         self.source.read_records(&mut kept.backups).await;
         let before = kept.backups.clone();
         if self.obstacles.note_unread(&self.source, &before).is_none() && unknown.is_none_or(|ended| ended.until_ms <= kept.floor_ms) {
+            self.source.pin_released(&kept, &mut self.subject.pinned).await;
             self.trim(&mut kept).await;
         }
         let mut changed = Vec::new();

@@ -85,6 +85,10 @@ impl Leader {
             floor_ms,
             pinned: BTreeMap::new(),
         }));
+        self.sweep()
+    }
+
+    fn sweep(&self) -> Sweep {
         Sweep::new(place(), layout(), INCARNATION, self.stored.retention.as_ref().expect("it has a floor"))
     }
 
@@ -118,6 +122,8 @@ fn indexed_backups_are_released_and_reviewed_and_old_indexes_go() {
     for round in 1..=8 {
         leader.record(90 + 10 * round..100 + 10 * round);
         leader.change(|kept| drop(kept.backups.drain(..10)));
+        let mut sweep = leader.sweep();
+        leader.serve(|event| sweep.step(0, event));
         leader.trim(200_000 + 30_000 * round);
         assert!(!leader.restores(10 * round - 1) && [0, 45, 99].iter().all(|nth| leader.restores(10 * round + nth)), "round {round}");
         assert_eq!(leader.world.bucket.keys().iter().filter(|key| key.contains("/backup/")).count(), 101);
@@ -157,6 +163,29 @@ fn a_sweep_that_breaks_off_leaves_no_deleted_backup_for_readers_without_the_inde
     leader.world.bucket.tamper(&leader.index_key(), |_| None);
     assert!(sweep.finished().is_none());
     assert_eq!([69, 70, 71].map(|number| leader.restores(number)), [true, false, true]);
+}
+
+#[test]
+fn a_deleted_backup_that_a_lost_index_brings_back_is_whole() {
+    let mut leader = Leader::with_backups(100);
+    leader.change(|kept| kept.backups.retain(|backup| backup.name != "70"));
+    // The next index forgets the release.
+    leader.record(100..164);
+    leader.raise_floor(400_000);
+    leader.world.bucket.tamper(&leader.index_key(), |_| None);
+    assert!(leader.restores(70));
+    leader.change(|kept| kept.backups.retain(|backup| !backup.is_placeholder()));
+    assert!(leader.trim(410_000) > 0 && leader.restores(70));
+}
+
+#[test]
+fn the_record_of_a_deleted_backup_holds_back_one_cleanup() {
+    let mut leader = Leader::with_backups(100);
+    leader.change(|kept| kept.backups.retain(|backup| backup.name != "70"));
+    for (floor_ms, first) in [(290_000, 70), (290_001, 96)] {
+        leader.trim(floor_ms);
+        assert_eq!(leader.stored.first_checkpoint(ShardId(1)), first);
+    }
 }
 
 #[test]
