@@ -56,6 +56,9 @@ impl Scope<'_> {
             doubt = self.losses(since).next().map(|_| (reached, reached + 2));
             self.check_seals(steps.last())?;
         }
+        if self.may_be_outdated(cut.index < reached) {
+            doubt = Some((cut.index, cut.index + 2));
+        }
         if base.is_none() {
             self.check_beginning(reached)?;
         }

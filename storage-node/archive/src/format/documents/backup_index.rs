@@ -68,6 +68,12 @@ impl Retention {
         !self.is_expanded() || self.backups.iter().any(Backup::is_placeholder)
     }
 
+    /// Whether only the list that stands in for a lost index names a backup.
+    pub(crate) fn is_only_listed(&self, backup: &Backup) -> bool {
+        let lines = self.backup_index.as_ref().and_then(|index| index.lines.as_ref());
+        self.hides_backups() && lines.is_some_and(|lines| lines.iter().any(|line| line.object == backup.object))
+    }
+
     /// The objects below `backup/` that the expanded form names.
     pub(crate) fn backup_objects(&self) -> impl Iterator<Item = ObjectId> {
         self.backups.iter().filter_map(|backup| backup.object).chain(self.index_object())

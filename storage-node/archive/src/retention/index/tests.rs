@@ -189,6 +189,21 @@ fn the_record_of_a_deleted_backup_holds_back_one_cleanup() {
 }
 
 #[test]
+fn an_outdated_record_that_a_list_has_missed_is_planned_with_a_gap() {
+    let mut leader = Leader::with_backups(100);
+    let key = layout().key(Name::Backup(INCARNATION, leader.expanded().backups()[70].object.expect("it was moved")));
+    let bytes = leader.world.bucket.peek(&key);
+    leader.change(|kept| kept.backups.retain(|backup| backup.name != "70"));
+    leader.world.bucket.tamper(&key, |_| None);
+    leader.raise_floor(290_000);
+    leader.world.bucket.tamper(&key, |_| bytes);
+    leader.world.bucket.tamper(&leader.index_key(), |_| None);
+    let (plan, _) = leader.world.plan(Target::Named("70".to_owned()), Options::default());
+    assert_eq!(plan.expect("its checkpoint is there").shards[0].gap, Some((211, 213)));
+    assert!(leader.restores(69) && leader.restores(71));
+}
+
+#[test]
 fn the_verifier_names_a_lost_index_and_lists_its_backups() {
     let leader = Leader::with_backups(64);
     for lost in [None, Some(leader.index_key())] {
