@@ -36,6 +36,8 @@ pub const ANNOTATION_FINGERPRINT: &str = "strata.dev/fingerprint";
 pub const ANNOTATION_PROTECTION: &str = "strata.dev/protection";
 /// On a KVCluster: a time. Backups before it that have no KVBackup are released, also those of a namespace that was lost.
 pub const ANNOTATION_RELEASE_BACKUPS: &str = "strata.dev/release-backups-before";
+/// On a KVCluster: the id of a lost index of backups. The cleanup goes on with the backups whose records the bucket lists.
+pub const ANNOTATION_GIVE_UP_INDEX: &str = "strata.dev/give-up-backup-index";
 /// Asks for a new certificate authority: any value that it did not have before.
 pub const ANNOTATION_ROTATE: &str = "strata.dev/rotate-certificates";
 /// Likewise, for the authority that clients trust.

@@ -15,7 +15,7 @@ use crate::{
     decision::Act,
     life::{self, Life},
     limits::{BACKUP_GRACE_MILLIS, BACKUP_ORDERS_MAX},
-    names::ANNOTATION_RELEASE_BACKUPS,
+    names::{ANNOTATION_GIVE_UP_INDEX, ANNOTATION_RELEASE_BACKUPS},
     observation::Observation,
     origin,
 };
@@ -29,7 +29,7 @@ use strata_node_api::{ArchiveReport, ClaimState, OrderKind, RecordedBackup};
 /// A restored cluster needs its source until it has checkpoints of its own, which takes hours at most, in milliseconds.
 const NEEDED_AFTERWARDS_MILLIS: u64 = 24 * 3_600_000;
 
-/// Nodes report a lost index of backups as a backup at moment zero. Only this date releases it: another may be left from an earlier release.
+/// Nodes report a lost index of backups as a backup at moment zero. Older builds do not say which index, and ask for this date.
 const GIVE_UP_INDEX_MILLIS: u64 = 24 * 3_600_000;
 
 /// The orders that record backups in the bucket, release those that were deleted, and trim the archive.
@@ -81,7 +81,11 @@ fn is_record_of(record: &RecordedBackup, backup: &KVBackup) -> bool {
 fn is_released(record: &RecordedBackup, seen: &Observation) -> bool {
     let before = seen.cluster.annotations().get(ANNOTATION_RELEASE_BACKUPS).and_then(|text| text.parse().ok());
     let before_millis = before.map_or(0, |before| millis(&Time(before)));
-    let is_given_up = if record.time_millis == 0 { before_millis == GIVE_UP_INDEX_MILLIS } else { record.time_millis < before_millis };
+    let is_given_up = match record.time_millis {
+        0 if record.name == "(unknown)" => before_millis == GIVE_UP_INDEX_MILLIS,
+        0 => seen.cluster.annotations().get(ANNOTATION_GIVE_UP_INDEX).is_some_and(|id| record.name == format!("(index {id})")),
+        time_millis => time_millis < before_millis,
+    };
     let is_ours = record.namespace_uid == seen.namespace_uid || is_given_up;
     let is_read = readers(seen).any(|restore| restore.spec.target.backup.as_ref() == Some(&record.name));
     let is_held = holds::in_force(seen).any(|hold| hold.backup.as_ref() == Some(&record.name));

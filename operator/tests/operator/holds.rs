@@ -298,3 +298,16 @@ fn an_old_annotation_does_not_give_up_a_lost_index_of_backups() {
         assert_eq!(decide(&seen).acts.iter().any(is_release), is_released, "{before}");
     }
 }
+
+#[test]
+fn the_annotation_for_one_lost_index_does_not_give_up_the_next() {
+    let mut seen = source(Vec::new());
+    let annotations = [("strata.dev/give-up-backup-index", "a1"), ("strata.dev/release-backups-before", "1970-01-02T00:00:00Z")];
+    seen.cluster.metadata.annotations = Some(annotations.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
+    let is_release = |act: &Act| matches!(act, Act::Order { order, .. } if matches!(order.order, OrderKind::ReleaseBackup { .. }));
+    for (name, is_released) in [("(index a1)", true), ("(index b2)", false)] {
+        let placeholder = RecordedBackup { name: name.to_owned(), time_millis: 0, namespace_uid: "(unknown)".to_owned() };
+        reports(&mut seen).for_each(|archive| archive.backups = vec![placeholder.clone()]);
+        assert_eq!(decide(&seen).acts.iter().any(is_release), is_released, "{name}");
+    }
+}

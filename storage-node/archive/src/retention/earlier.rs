@@ -17,7 +17,7 @@ mod tests;
 
 pub use roots::EarlierSwept;
 
-use super::{Subject, obstacles::GIVE_UP_INDEX, review::review};
+use super::{Subject, obstacles::give_up_index, review::review};
 use crate::{
     Call, TaskEvent,
     format::documents::{Backup, ClusterDocument, ParentReference, Pins, Remains, ShardDocument},
@@ -256,7 +256,7 @@ impl Pass {
     /// What a backup needs beyond its record. From then on a restore of it reads nothing else, so it must be whole.
     async fn pin_backup(&self, id: IncarnationId, backup: &Backup) -> Result<Pins, String> {
         if let Some(index) = backup.object.filter(|_| backup.is_placeholder()) {
-            return Err(format!("{} is missing or damaged: put it back, or {GIVE_UP_INDEX}", self.source(id).record_key(index)));
+            return Err(format!("{} is missing or damaged: put it back, or {}", self.source(id).record_key(index), give_up_index(index)));
         }
         let mut backup = backup.clone();
         self.source(id).read_record(&mut backup).await;

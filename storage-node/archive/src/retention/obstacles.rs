@@ -1,14 +1,19 @@
 //! Sentences that tell a person why the cleanup is held back.
 
-use crate::{format::documents::Backup, read::survey::Source, task::Progress};
+use crate::{
+    format::{documents::Backup, layout::ObjectId},
+    read::survey::Source,
+    task::Progress,
+};
 use std::collections::BTreeSet;
 
 /// The maximum number of sentences of one review or sweep. They end up in a status.
 const OBSTACLES_MAX: usize = 4;
 
-/// The remedy for a lost index of backups. The date releases only its placeholder.
-pub(super) const GIVE_UP_INDEX: &str =
-    "keep only the backups that verify-bucket lists: annotate the KVCluster with strata.dev/release-backups-before=1970-01-02T00:00:00Z";
+/// The remedy for a lost index of backups.
+pub(super) fn give_up_index(index: ObjectId) -> String {
+    format!("keep only the backups that verify-bucket lists: annotate the KVCluster with strata.dev/give-up-backup-index={index}")
+}
 
 /// Clones share the sentences. Which ones are kept does not depend on the order of the store's answers.
 #[derive(Clone, Debug, Default)]
@@ -33,8 +38,9 @@ impl Obstacles {
     pub(super) fn note_unread(&self, source: &Source, backups: &[Backup]) -> Option<String> {
         let mut last = None;
         for backup in backups {
-            let Some(key) = backup.unread().map(|object| source.record_key(object)) else { continue };
-            let remedy = if backup.is_placeholder() { GIVE_UP_INDEX.to_owned() } else { format!("delete the backup {}", backup.name) };
+            let Some(object) = backup.unread() else { continue };
+            let key = source.record_key(object);
+            let remedy = if backup.is_placeholder() { give_up_index(object) } else { format!("delete the backup {}", backup.name) };
             self.note_lost(&key, "no checkpoint and no log is deleted", &remedy);
             last = Some(key);
         }

@@ -44,12 +44,13 @@ impl Backup {
 
     /// Stands for the backups that a lost index may hide. Its record cannot be read, so it stops the cleanup until a person releases it.
     pub(crate) fn placeholder(index: ObjectId) -> Backup {
-        let (name, namespace_uid) = (Backup::UNKNOWN.to_owned(), Backup::UNKNOWN.to_owned());
+        // The operator knows this form of the name, and releases only the index that a person has named.
+        let (name, namespace_uid) = (format!("(index {index})"), Backup::UNKNOWN.to_owned());
         Backup { name, time_ms: Backup::UNKNOWN_MS, namespace_uid, object: Some(index), ..Backup::default() }
     }
 
     pub(crate) fn is_placeholder(&self) -> bool {
-        self.id() == (Backup::UNKNOWN_MS, Backup::UNKNOWN)
+        self.time_ms == Backup::UNKNOWN_MS && self.namespace_uid == Backup::UNKNOWN
     }
 }
 

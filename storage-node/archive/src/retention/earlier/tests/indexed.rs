@@ -49,8 +49,12 @@ fn a_lost_index_keeps_all_of_its_incarnation_until_it_is_given_up() {
             let before = model.data_of(1);
             model.damage(Name::Backup(IncarnationId(1), index));
             model.run(12, true);
-            assert!(model.data_of(1) == before && model.obstacles.concat().contains("release-backups-before"), "{:?}", model.obstacles);
-            model.orders.released.insert((Backup::UNKNOWN_MS, Backup::placeholder(index).name));
+            assert!(
+                model.data_of(1) == before && model.obstacles.concat().contains(&format!("give-up-backup-index={index}")),
+                "{:?}",
+                model.obstacles
+            );
+            model.orders.released.insert((Backup::UNKNOWN_MS, format!("(index {index})")));
         }
         (0..32).for_each(|number| model.release(&number.to_string()));
         model.run(32, true);
