@@ -28,6 +28,8 @@ pub struct Counts {
     pub earlier_deletions: u64,
     /// Backups of earlier incarnations that were restored at the end.
     pub earlier_backups: u64,
+    /// Backups that were restored from an archive with an index of backups.
+    pub indexed_backups: u64,
     /// Processes that ended.
     pub crashes: u64,
     /// Machines that were drained with their disks.

@@ -64,15 +64,18 @@ pub(crate) fn check_tablet(
 }
 
 /// Each backup, given as its moment and its checkpoints, restores as if nothing had been trimmed.
-pub(crate) fn check_backups(cx: &Context, cluster: &Cluster, kept: BTreeMap<u64, BTreeMap<ShardId, u64>>) -> Result<(), Violation> {
+pub(crate) fn check_backups(cx: &mut Context, cluster: &Cluster, kept: BTreeMap<u64, BTreeMap<ShardId, u64>>) -> Result<(), Violation> {
     let now_ms = cx.now() / MILLI;
     let Some(bucket) = &cluster.bucket else { return Ok(()) };
+    let retention = newest_document(bucket.store.inner(), bucket.first.incarnation).and_then(|newest| newest.retention);
+    let has_index = retention.is_some_and(|retention| retention.backup_index.is_some());
     for (until_ms, checkpoints) in kept {
         let whole = bucket.plan_from_all(now_ms, Target::Backup { checkpoints, until_ms });
         // Where the archive dropped log, the moment was never there.
         if let Some(whole) = whole.ok().filter(|whole| whole.shards.iter().all(|shard| shard.gap.is_none())) {
             let judged = check_backup(bucket.store.inner(), now_ms, backup_at(until_ms).name, &whole);
             judged.map_err(|why| Check::Bucket.says(format!("the backup of {until_ms} ms cannot be restored: {why}")))?;
+            cx.counts.indexed_backups += u64::from(has_index);
         }
     }
     Ok(())

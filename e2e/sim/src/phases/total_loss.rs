@@ -180,7 +180,7 @@ fn lose_most(sim: &mut Simulation) -> Result<(), Violation> {
 /// there was anything to restore. The `replaced` nodes have lost theirs already, and run on.
 fn lose_everything(sim: &mut Simulation, replaced: &[usize]) -> Result<bool, Violation> {
     sim.check();
-    restores::check_backups(&sim.cx, &sim.cluster, sim.control.admin.retention.take_backups())?;
+    restores::check_backups(&mut sim.cx, &sim.cluster, sim.control.admin.retention.take_backups())?;
     restores::check_around_splits(&sim.cx, &sim.cluster, &sim.checkers.replicas)?;
     restores::check_before_archive(&sim.cx, &sim.cluster)?;
     sim.cx.tell("every process and every disk is lost");

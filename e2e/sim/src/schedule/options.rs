@@ -73,6 +73,9 @@ pub struct Options {
     /// Whether the floor moves in long steps after a restore, so that earlier incarnations are swept in between. Their backups are then checked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sweeps_earlier: bool,
+    /// Whether each backup is recorded under many names, so that an index lists them. No seed draws it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_many_backups: bool,
     /// Whether restores serve before all files have arrived.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub attach_first: bool,
@@ -351,6 +354,7 @@ impl Options {
             cold_after_millis: None,
             retention_millis: None,
             sweeps_earlier: false,
+            has_many_backups: false,
             attach_first: false,
             reads_followers: false,
             operator: None,

@@ -259,6 +259,19 @@ fn an_earlier_incarnation_is_deleted_and_its_backups_restore() -> Result<(), Fai
     )
 }
 
+#[test]
+fn the_backups_of_an_index_outlast_trims() -> Result<(), Failure> {
+    let draw = |seed| {
+        let mut run = Run::by_operators(seed, true, None);
+        run.losses.truncate(1);
+        run.options.has_many_backups = true;
+        run
+    };
+    let is_trimmed = |of: &Options| matches!(of.retention_millis, Some(2_000..=8_000)) && of.adds_archive_micros.is_none();
+    let fits = |of: &Options| is_trimmed(of) && of.starts_at_newest_level && of.time_is_sound && !of.has_table;
+    check_runs(|seed| Some(draw(seed)).filter(|run| is_small(run) && fits(&run.options)), |of| of.indexed_backups > 0)
+}
+
 /// Plays one run for each phase, each with another seed.
 fn check_setbacks(casualty: Casualty) -> Result<(), Failure> {
     use RestorePhase::{Claiming, Creating, Fetching, Joining, Published};

@@ -9,7 +9,7 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::ShardId;
-use strata_node_api::{OrderKind, SourceNeed};
+use strata_node_api::{OrderKind, RecordedBackup, SourceNeed};
 
 /// The least time between two backups, in milliseconds.
 const PERIOD_MILLIS: u64 = 1_500;
@@ -19,6 +19,9 @@ const STEP_MILLIS: u64 = 5_000;
 
 /// How many are kept; then one from the middle goes, so that the first ones grow old.
 const KEPT_MAX: usize = 4;
+
+/// The number of backups from which on nodes write an index.
+const INDEXED_MIN: usize = 64;
 
 /// The backups of a life, by their moments.
 #[derive(Default)]
@@ -63,7 +66,9 @@ impl Retention {
     fn step_backups(&mut self, cx: &mut Context, cluster: &Cluster, orders: &mut Orders, leader: usize) {
         let archive = cluster.nodes[leader].host.as_ref().and_then(|host| host.report().archive);
         let Retention { ordered, kept, .. } = self;
-        kept.extend(archive.iter().flat_map(|archive| &archive.backups).filter_map(|backup| ordered.remove_entry(&backup.time_millis)));
+        let recorded = archive.map(|archive| archive.backups).unwrap_or_default();
+        let originals = recorded.iter().filter(|backup| backup.name == backup_at(backup.time_millis).name);
+        kept.extend(originals.filter_map(|backup| ordered.remove_entry(&backup.time_millis)));
         if let Some(time_ms) = kept.keys().nth(KEPT_MAX / 2).copied().filter(|_| kept.len() > KEPT_MAX) {
             kept.remove(&time_ms);
             orders.give(cx, cluster, leader, OrderKind::ReleaseBackup { backup: backup_at(time_ms), grace_millis: 0 });
@@ -71,6 +76,12 @@ impl Retention {
         if let Some((time_ms, checkpoints)) = self.next_backup(cluster) {
             self.last_ms = time_ms;
             self.ordered.insert(time_ms, checkpoints.clone());
+            if cx.options.has_many_backups && recorded.len() < INDEXED_MIN {
+                for nth in 0..INDEXED_MIN / 2 {
+                    let backup = RecordedBackup { name: format!("twin-{nth}"), ..backup_at(time_ms) };
+                    orders.give(cx, cluster, leader, OrderKind::RecordBackup { backup, checkpoints: checkpoints.clone() });
+                }
+            }
             orders.give(cx, cluster, leader, OrderKind::RecordBackup { backup: backup_at(time_ms), checkpoints });
         }
     }
