@@ -167,18 +167,19 @@ impl<'a> Stuck<'a> {
         if archives.any(|archive| archive.is_published || !archive.epoch.is_first()) {
             return Some(true);
         }
-        if is_path_empty(self.seen) && !may_publish(self.seen) && self.has_later_write() {
+        if is_path_empty(self.seen) && !may_publish(self.seen) && self.may_have_later_write() {
             return Some(true);
         }
         Some(self.answer()?.document.is_some())
     }
 
-    /// Whether a replica has applied a write beyond the cut that it was restored to. Without a known cut, every write counts.
-    fn has_later_write(&self) -> bool {
+    /// Whether a replica may hold a write beyond the cut that it was restored to. Without a known cut, every write counts. So does
+    /// every unapplied entry: a leader acknowledges a write before its followers hear of the commit.
+    fn may_have_later_write(&self) -> bool {
         let text = self.seen.state().and_then(|state| state.plan.document.as_ref());
         let document = text.and_then(|text| ClusterDocument::decode(text.as_bytes()).ok());
         let cut = |replica: &ShardReport| Some(document.as_ref()?.shard(replica.shard)?.origin?.cut.hlc);
-        replicas(self.seen).any(|replica| replica.hlc > cut(replica).unwrap_or(Hlc::ZERO))
+        replicas(self.seen).any(|replica| replica.last_index > replica.applied || replica.hlc > cut(replica).unwrap_or(Hlc::ZERO))
     }
 
     /// Whether `cluster/0` was last seen absent before the loss was confirmed. Answers are cached for longer than that takes.
@@ -224,6 +225,10 @@ impl<'a> Stuck<'a> {
             _ if is_path_empty(self.seen) && !silent_pods(self.seen).is_empty() => Err(format!(
                 "nothing shows that the volumes of {} are unused: bring their machines back, or delete those pods and their claims",
                 silent_pods(self.seen).join(", ")
+            )),
+            _ if is_path_empty(self.seen) && !unsound_pods(self.seen).is_empty() => Err(format!(
+                "damaged or stopped replicas on {} may hold writes: bring a lost volume back, or delete those pods and their claims",
+                unsound_pods(self.seen).join(", ")
             )),
             (BucketFact::Lineage { .. }, _) if self.is_published().is_some() => Ok(()),
             (BucketFact::Unusable { message, .. }, _) | (_, Some((_, message))) => Err(message),
@@ -275,9 +280,13 @@ fn is_path_empty(seen: &Observation) -> bool {
 
 /// Whether no replica has any write, or can commit one.
 fn are_replicas_blank(seen: &Observation) -> bool {
-    // A tablet that does not open reports no write.
-    let is_sound = seen.reports.values().all(|report| total_loss::unsound(report).next().is_none());
-    is_sound && replicas(seen).all(|held| held.hlc == Hlc::ZERO && held.last_index <= held.applied && !may_commit(seen, held))
+    unsound_pods(seen).is_empty()
+        && replicas(seen).all(|held| held.hlc == Hlc::ZERO && held.last_index <= held.applied && !may_commit(seen, held))
+}
+
+/// The pods with a damaged or stopped replica. A tablet that does not open reports no write.
+fn unsound_pods(seen: &Observation) -> Vec<String> {
+    seen.reports.iter().filter(|(_, report)| total_loss::unsound(report).next().is_some()).map(|(pod, _)| pod.clone()).collect()
 }
 
 fn may_publish(seen: &Observation) -> bool {

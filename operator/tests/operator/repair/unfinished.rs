@@ -19,6 +19,7 @@ use strata_operator::{
 };
 
 const ARCHIVE: &str = "archive\nbucket holds 7 of old-uid until 9000\n";
+const CLONE: &str = "archive\nbucket holds 7 of other-uid until 9000 at shop/production\nrestoreRef Latest from shop/production\n";
 const EMPTY: &str = "pod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n";
 const FETCHED: &str = "pod orders-a-0 restores ready\npod orders-b-0 restores ready\npod orders-c-0 restores ready\n";
 const TWO_LOST: &str = "pod orders-b-0 holds b2\npod orders-c-0 holds c2\nshard 0 leaderless 9000\nshard 1 leaderless 9000\n";
@@ -229,8 +230,7 @@ fn a_later_shard_without_a_majority_is_recovered_only_before_publication() {
 
 #[test]
 fn the_empty_path_of_a_clone_does_not_show_that_volumes_are_unused() {
-    let source = "archive\nbucket holds 7 of other-uid until 9000 at shop/production\nrestoreRef Latest from shop/production\n";
-    let [.., cloned] = phases().map(|script| script.replace(ARCHIVE, source));
+    let [.., cloned] = phases().map(|script| script.replace(ARCHIVE, CLONE));
     let mut written = seen_after(&format!("{cloned}{TWO_LOST}{CONFIRMED}"));
     node(&mut written, A).shards[0].hlc = Hlc::from_millis(1);
     assert_eq!(irreversible(&written), "delete data-orders-a-0", "the source has that write");
@@ -328,4 +328,17 @@ fn a_recreated_cluster_does_not_go_on_without_a_planned_store() {
         report.shards[0].members.retain(|member| member.store != StoreId(0xc1));
     }
     assert_eq!((irreversible(&seen), decide(&seen).status.phase), (String::new(), ClusterPhase::Refused));
+}
+
+#[test]
+fn a_clone_keeps_a_volume_whose_report_may_not_show_its_writes() {
+    let [.., cloned] = phases().map(|script| script.replace(ARCHIVE, CLONE));
+    let cases: [(Change, ClusterPhase); 2] =
+        [(|seen| node(seen, A).shards[1].last_index += 2, ClusterPhase::Running), (|seen| damage(seen, A), ClusterPhase::Restoring)];
+    for (change, phase) in cases {
+        let mut seen = seen_after(&format!("{cloned}{TWO_LOST}{CONFIRMED}"));
+        assert_eq!(irreversible(&seen), "delete data-orders-a-0");
+        change(&mut seen);
+        assert_eq!((irreversible(&seen), decide(&seen).status.phase), (String::new(), phase));
+    }
 }
