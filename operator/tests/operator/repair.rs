@@ -12,7 +12,7 @@ use strata_base::{Hlc, IncarnationId, PeerId, StoreId};
 use strata_crds::{BootstrapPolicy, ErrorClass, KVClusterStatus};
 use strata_node_api::{Heard, Member, NodeState, OrderKind, Report, ScrubReport, ShardRole};
 use strata_operator::{
-    decide::{REPLICAS_SPREAD, decide, is_news, unobserved},
+    decide::{REPLICAS_SPREAD, decide, is_news, question, unobserved},
     decision::Act,
     observation::{Observation, Stranded},
 };
@@ -274,6 +274,53 @@ fn a_confirmation_begins_anew_after_an_obstacle_a_failed_pass_or_a_change_of_ope
         for (seconds, expected) in [(0, 0), (9, 0), (1, 2)] {
             ready_after(&mut seen, seconds);
             assert_eq!(irreversible(&seen).matches("delete").count(), expected, "case {nth}");
+        }
+    }
+}
+
+/// C misses its reports for so many seconds, and is back for the next pass.
+fn miss_reports(seen: &mut Observation, seconds: u64) {
+    let report = seen.reports.remove(C).expect("it reports");
+    ready_after(seen, 0);
+    let unread = Observation { answers: Default::default(), ..seen.clone() };
+    assert!(question(&unread).is_some(), "a pass that asks nothing drops the reads of the bucket");
+    ready_after(seen, seconds);
+    assert_eq!(irreversible(seen), "");
+    seen.reports.insert(C.to_owned(), Report { uptime_millis: 60_000, ..report });
+}
+
+#[test]
+fn a_flapping_node_delays_no_restore() {
+    let mut seen = lost_in_turn("");
+    seen.cluster.status = Some(unobserved(&seen, seen.now, None));
+    for expected in [0, 0, 2] {
+        miss_reports(&mut seen, 3);
+        ready_after(&mut seen, 1);
+        assert_eq!(irreversible(&seen).matches("delete").count(), expected);
+    }
+}
+
+#[test]
+fn a_confirmation_begins_anew_after_a_gap_that_may_hide_something() {
+    let overlap: Change = |seen| {
+        let report = seen.reports.remove(B).expect("it reports");
+        pass(seen);
+        seen.reports.insert(B.to_owned(), Report { uptime_millis: 60_000, ..report });
+    };
+    let cases: [(u64, Change, usize); 5] = [
+        (9, |_| {}, 2),
+        (10, |_| {}, 0),
+        (1, |seen| node(seen, C).store = StoreId(0xc3), 0),
+        (1, |seen| node(seen, C).uptime_millis = 500, 0),
+        (1, overlap, 0),
+    ];
+    for (nth, (seconds, change, expected)) in cases.into_iter().enumerate() {
+        let mut seen = lost_in_turn("");
+        miss_reports(&mut seen, seconds);
+        change(&mut seen);
+        for _ in 0..2 {
+            assert_eq!(irreversible(&seen).matches("delete").count(), expected, "case {nth}");
+            pass(&mut seen);
         }
     }
 }

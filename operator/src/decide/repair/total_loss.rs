@@ -14,7 +14,7 @@ use crate::{
     decide::readiness,
     decision::Decision,
     life::{self, Life},
-    limits::LOSS_CONFIRMED_MILLIS,
+    limits::{LOSS_CONFIRMED_MILLIS, LOST_SILENCE_MILLIS},
     observation::Observation,
     origin,
     places::places,
@@ -29,6 +29,7 @@ use strata_crds::{BootstrapPolicy, ClusterPhase, ErrorClass};
 use strata_node_api::{MemberRole, NodeState, Report, ShardReport, ShardRole};
 use strata_planner::bootstrap::BucketFact;
 
+const FINDING: &str = "no volume holds some shards";
 const READING: &str = "the bucket is being read";
 
 /// What is restored from the bucket.
@@ -37,12 +38,15 @@ enum Scope {
     Cluster,
 }
 
-/// The tables that have lost a shard. None while any volume is unknown: silent, quarantined, of another incarnation, or with a last copy that does not open.
+/// The tables that have lost a shard. None while any volume is unknown: silent for long, quarantined, of another incarnation, or with a last
+/// copy that does not open.
 fn lost_tables(seen: &Observation, life: &Life) -> Vec<TableId> {
     let is_down = seen.cluster.status.as_ref().is_some_and(|last| last.phase == ClusterPhase::Running && readiness::is_overdue(seen, last));
     let has_copy = |shard: ShardId| lost_shards::copies(seen, shard).next().is_some();
+    let is_confirming = known(seen, ErrorClass::ShardsLost, FINDING).is_some();
     let is_known = |pod: &String| match seen.reports.get(pod) {
-        None => false,
+        _ if is_confirming && breaks_confirmation(seen, pod) => false,
+        None => is_confirming,
         Some(report) => {
             let is_ours = report.state == NodeState::Empty || life::ours(seen, life).any(|(ours, _)| ours == pod);
             is_ours && unsound(report).all(has_copy)
@@ -56,6 +60,27 @@ fn lost_tables(seen: &Observation, life: &Life) -> Vec<TableId> {
     let ids = [TableId::DEFAULT].into_iter().chain(catalog.tables.iter().map(|table| table.id));
     let uncovered = tables::uncovered(seen, life, |_, _| true);
     ids.filter(|id| uncovered.contains(id) || catalog.serving_shards(*id).iter().any(|listed| !has_copy(listed.shard))).collect()
+}
+
+fn do_all_report(seen: &Observation) -> bool {
+    places(seen).iter().all(|place| seen.reports.contains_key(&place.pod))
+}
+
+/// Whether a pod's missed reports restart the confirmation. After a brief gap, its node can still tell whether it has heard a lost store.
+fn breaks_confirmation(seen: &Observation, pod: &str) -> bool {
+    let Some(last) = seen.last_member(pod) else { return true };
+    let silent_millis = last.silent_since.as_ref().map(|since| seen.now.duration_since(since.0).as_millis().abs());
+    match (seen.reports.get(pod), silent_millis) {
+        (_, Some(millis)) if millis >= i128::from(LOST_SILENCE_MILLIS) => true,
+        (None, _) => seen.pods.get(pod).is_some_and(|fact| fact.quarantined.is_some()),
+        (Some(_), None) => false,
+        (Some(report), Some(_)) => {
+            // Another store means a further loss, and a new process has forgotten whom it heard.
+            let has_listened = last.store == Some(report.store.to_string()) && report.uptime_millis >= LOST_SILENCE_MILLIS;
+            // Gaps that overlap could add up to any length.
+            !has_listened || !do_all_report(seen)
+        }
+    }
 }
 
 /// The shards whose replicas on a node are damaged or stopped.
@@ -108,13 +133,19 @@ pub(in crate::decide) fn question(seen: &Observation, life: &Life) -> Option<Que
 pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, epoch: Epoch, decision: &mut Decision) -> bool {
     let lost = lost_tables(seen, life);
     let Some(table) = lost.first() else { return false };
+    let finding_of = |table: &TableId| format!("{FINDING} of table {} any more", tables::name(seen, *table));
+    if !do_all_report(seen) {
+        // The confirmation goes on, but only a pass with all reports finds a loss or acts on it.
+        decision.status.problems.extend(lost.iter().find_map(|table| known(seen, ErrorClass::ShardsLost, &finding_of(table))).cloned());
+        return false;
+    }
     let checked = check_restore(seen, life);
     let next = match &checked {
         Ok(Scope::LostShards(_)) => "they are restored from the bucket, and the other shards keep their data",
         Ok(Scope::Cluster) => "the cluster is restored from the bucket, on new volumes",
         Err(why) => why.as_str(),
     };
-    let finding = format!("no volume holds some shards of table {} any more", tables::name(seen, *table));
+    let finding = finding_of(table);
     // The remedy is part of what must last, so the confirmation begins when nothing is in the way any more.
     let message = format!("{finding}; {next}");
     match known(seen, ErrorClass::ShardsLost, &finding) {
