@@ -43,6 +43,7 @@ struct Stuck<'a> {
     life: Life,
     /// Empty if the plan was lost.
     planned: Vec<PlannedShard>,
+    /// Of stores that had only joined: whether it may be one.
     is_restore: bool,
 }
 
@@ -142,6 +143,7 @@ impl<'a> Stuck<'a> {
     fn find(seen: &'a Observation) -> Option<Stuck<'a>> {
         let (life, is_restore) = match Life::last_known(seen) {
             Some(life) => (life, seen.starting_phase()? == ClusterPhase::Restoring),
+            None if is_orphaned_join(seen) => (seen.reports.values().find_map(life_of)?, seen.cluster.spec.archive.is_some()),
             None => (orphaned_fetch(seen)?, true),
         };
         let is_known = |pod: &String| match seen.reports.get(pod) {
@@ -232,7 +234,8 @@ impl<'a> Stuck<'a> {
             )),
             (BucketFact::Lineage { .. }, _) if self.is_published().is_some() => Ok(()),
             (BucketFact::Unusable { message, .. }, _) | (_, Some((_, message))) => Err(message),
-            (BucketFact::Nothing, _) => Err("its source is gone".to_owned()),
+            (BucketFact::Nothing, _) if !is_orphaned_join(self.seen) => Err("its source is gone".to_owned()),
+            (BucketFact::Nothing, _) if self.is_published().is_some() => Ok(()),
             _ => Err("the bucket is being read".to_owned()),
         }
     }
@@ -240,11 +243,31 @@ impl<'a> Stuck<'a> {
 
 /// The restore of a deleted KVCluster, if no volume has a replica yet. It does not go on, since the new manifest may name another target.
 fn orphaned_fetch(seen: &Observation) -> Option<Life> {
+    let fetching = seen.reports.values().find(|report| may_have_fetched(report))?;
+    life_of(fetching).filter(|_| are_all_bare(seen) && seen.cluster.spec.archive.is_some())
+}
+
+/// Whether the stores of a deleted KVCluster had at most joined it. Spare stores of a cluster that ran have no replicas either, but they show
+/// that the volumes with its data are missing.
+fn is_orphaned_join(seen: &Observation) -> bool {
+    let has_only_joined = |report: &Report| {
+        // The first document may bring the first version of the catalog.
+        let has_run = report.tables.as_ref().is_some_and(|tables| tables.catalog.version > u64::from(report.archive.is_some()));
+        // A node without a bucket does not report the archive that its store has.
+        let may_be_published = report.archive.as_ref().map_or(!report.may_add_archive, |archive| archive.is_published);
+        !has_run && !may_be_published && !may_have_fetched(report)
+    };
+    Life::last_known(seen).is_none() && are_all_bare(seen) && seen.reports.values().all(has_only_joined)
+}
+
+fn may_have_fetched(report: &Report) -> bool {
+    report.restore.is_some() || report.archive.as_ref().is_some_and(|archive| archive.unpublished.is_some())
+}
+
+/// Whether every pod reports a volume without replicas.
+fn are_all_bare(seen: &Observation) -> bool {
     let is_bare = |report: &Report| report.shards.is_empty() && report.integrity.damaged.is_empty();
-    let has_claim = |report: &Report| report.archive.as_ref().is_some_and(|archive| archive.unpublished.is_some());
-    let fetching = seen.reports.values().find(|report| report.restore.is_some() || has_claim(report))?;
-    let are_all_bare = places(seen).iter().all(|place| seen.reports.get(&place.pod).is_some_and(is_bare));
-    life_of(fetching).filter(|_| are_all_bare && seen.cluster.spec.archive.is_some())
+    places(seen).iter().all(|place| seen.reports.get(&place.pod).is_some_and(is_bare))
 }
 
 /// The incarnation of a KVCluster that was deleted while its replicas were being created, if all its volumes are back unchanged.

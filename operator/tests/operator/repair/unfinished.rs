@@ -1,18 +1,19 @@
 //! Volumes, machines and the operator's state are lost before a cluster has run.
 
-use super::{A, B, C, deleted, irreversible, node, said, strand};
+use super::{A, B, C, deleted, irreversible, node, quarantine, said, strand};
 use crate::{
+    bucket,
     decide::seen_after,
     readiness::{Change, RUNNING, damage, ready_after},
 };
 use std::{sync::Arc, time::Duration};
-use strata_archive::{read::lineage::LineageError, restore::PlanError};
+use strata_archive::{read::lineage::LineageError, restore::PlanError, store::MemoryObjects};
 use strata_base::{FeatureLevel, Hlc, IncarnationId, StoreId};
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_node_api::{Heard, OrderKind, Survivor};
+use strata_node_api::{Heard, NodeState, OrderKind, Survivor};
 use strata_operator::{
     bucket::{Finding, Inquiry},
-    decide::decide,
+    decide::{decide, question},
     decision::Act,
     observation::Observation,
     state::{OperatorState, PersistedPlan},
@@ -340,5 +341,52 @@ fn a_clone_keeps_a_volume_whose_report_may_not_show_its_writes() {
         assert_eq!(irreversible(&seen), "delete data-orders-a-0");
         change(&mut seen);
         assert_eq!((irreversible(&seen), decide(&seen).status.phase), (String::new(), phase));
+    }
+}
+
+/// A KVCluster that was recreated 20 s ago, after its stores had joined.
+fn recreated_after_joining(archive: &str) -> Observation {
+    let (mut seen, objects) = (seen_after(&format!("{archive}{EMPTY}> pass\n> pass")), Arc::new(MemoryObjects::default()));
+    (seen.state, seen.cluster.status, seen.cluster.metadata.uid) = (Ok(None), None, Some("new-uid".to_owned()));
+    if archive == ARCHIVE {
+        bucket::put_cluster(&objects, "shop/orders", 7, "old-uid", 9_000);
+    }
+    while let Some(asked) = question(&seen) {
+        let finding = bucket::answer(&objects, &asked);
+        seen.answers.insert(asked, Inquiry::Found(Arc::new(finding)));
+    }
+    (0..2).for_each(|_| drop(ready_after(&mut seen, 10)));
+    seen
+}
+
+#[test]
+fn a_cluster_that_is_recreated_on_stores_that_had_only_joined_begins_again() {
+    for (archive, phase) in [("", ClusterPhase::Creating), ("archive\n", ClusterPhase::Creating), (ARCHIVE, ClusterPhase::Restoring)] {
+        let mut seen = recreated_after_joining(archive);
+        for (pod, left) in [(A, 3), (B, 2), (C, 1)] {
+            assert_eq!(irreversible(&seen).matches("delete").count(), left, "{archive}");
+            let replaced = node(&mut seen, pod);
+            replaced.state = NodeState::Empty;
+            replaced.store.0 += 1;
+        }
+        assert_eq!((irreversible(&seen), decide(&seen).status.phase), ("begin anew".to_owned(), phase), "{archive}");
+    }
+}
+
+#[test]
+fn a_recreated_cluster_keeps_stores_that_may_have_done_more_than_join() {
+    let cases: [(&str, Change); 7] = [
+        ("", |seen| node(seen, A).tables.get_or_insert_default().catalog.version = 1),
+        ("", |seen| node(seen, A).may_add_archive = false),
+        ("", |seen| node(seen, A).heard = vec![Heard { store: StoreId(0xd1), millis_ago: 50 }]),
+        ("", |seen| strand(seen, C, deleted())),
+        ("", |seen| _ = quarantine(seen, C)),
+        ("archive\n", |seen| seen.answers.clear()),
+        (ARCHIVE, |seen| change_findings(seen, |found| found.document = Some(String::new()))),
+    ];
+    for (nth, (archive, change)) in cases.into_iter().enumerate() {
+        let mut seen = recreated_after_joining(archive);
+        change(&mut seen);
+        assert_eq!(irreversible(&seen), "", "case {nth}");
     }
 }
