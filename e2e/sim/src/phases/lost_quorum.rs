@@ -46,11 +46,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
     sim.run_until(sim.cx.now() + 10 * SECOND, |sim| !sim.workloads.clients.is_waiting())?;
     let reads_followers = std::mem::take(&mut sim.cx.options.reads_followers);
     let kept = forget_lost_entries(sim, &stores);
-    // An unpublished child is recovered only if its split entry has survived.
-    let unpublished = sim.cluster.catalog().ordered_split().map(|split| split.child).filter(|child| !kept.contains_key(child));
-    unpublished.into_iter().for_each(|child| sim.checkers.forget_after(child, 0, &stores));
-    let recoveries =
-        |sim: &Simulation| Vec::from_iter(sim.cluster.catalog().recoveries.into_iter().filter(|of| Some(of.shard) != unpublished));
+    let optional = forget_lost_child(sim, &stores, &kept);
     sim.cluster.network.large_shards.clear();
     if let Some(operators) = &mut sim.control.operators {
         if is_shard_lost { operators.disturb(&sim.cx) } else { operators.declare_lost(&sim.cx, &stores) }
@@ -73,7 +69,10 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
         sim.cluster.nodes[*node].restart_after(&mut sim.cx, micros);
     }
     new_archive::begin_without_quorum(sim)?;
-    let is_recovered = |sim: &Simulation| recoveries(sim).len() >= kept.len();
+    let is_recovered = |sim: &Simulation| {
+        let listed = sim.cluster.catalog().recoveries;
+        kept.keys().all(|shard| listed.iter().any(|of| of.shard == *shard))
+    };
     must_live(sim.run_until(deadline, |sim| is_recovered(sim) || is_unconnected(&sim.cluster))?, || {
         format!("the recovery does not end: {}; {}", sim.control.describe(), sim.cluster.describe_replicas())
     })?;
@@ -81,20 +80,28 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
         sim.cx.tell("the archived log does not reach back to a survivor");
         return Ok(false);
     }
-    if let Some(Recovery { shard, last_write, .. }) =
-        recoveries(sim).into_iter().find(|of| kept.get(&of.shard).is_none_or(|hlc| of.last_write < *hlc))
-    {
-        return Err(Check::Promise.says(format!("shard {shard} was recovered up to {last_write}, and {:?} had survived", kept.get(&shard))));
-    }
+    let survived: BTreeMap<ShardId, Hlc> = kept.clone().into_iter().chain(optional).collect();
+    check_recoveries(&sim.cluster, &survived)?;
     sim.cx.counts.recoveries += kept.len() as u64;
     sim.cx.counts.disasters += u64::from(is_shard_lost);
     sim.cluster.nodes.iter_mut().for_each(|node| node.crash_point = None);
     must_live(sim.run_until(deadline, |sim| settle::is_converged(sim).is_ok())?, || {
         format!("after the recovery: {:?}", settle::is_converged(sim))
     })?;
+    // The recovery of a child may be listed after all others.
+    if optional.is_some() {
+        check_recoveries(&sim.cluster, &survived)?;
+    }
     sim.cx.options.reads_followers = reads_followers;
     work_on_recovered_data(sim)?;
     settle::drain_streams(sim).map(|()| true)
+}
+
+/// Only these shards were recovered, and each has kept its last write that survived.
+fn check_recoveries(cluster: &Cluster, survived: &BTreeMap<ShardId, Hlc>) -> Result<(), Violation> {
+    let is_wrong = |of: &Recovery| survived.get(&of.shard).is_none_or(|hlc| of.last_write < *hlc);
+    let Some(Recovery { shard, last_write, .. }) = cluster.catalog().recoveries.into_iter().find(is_wrong) else { return Ok(()) };
+    Err(Check::Promise.says(format!("shard {shard} was recovered up to {last_write}, and {:?} had survived", survived.get(&shard))))
 }
 
 /// Returns the nodes that are destroyed, with their stores.
@@ -206,7 +213,9 @@ fn forget_lost_entries(sim: &mut Simulation, lost: &[StoreId]) -> BTreeMap<Shard
     };
     let replicas: Vec<ShardReport> = sim.cluster.reports().into_iter().flat_map(|report| report.shards).collect();
     let mut ends: BTreeMap<ShardId, (u64, Hlc)> = BTreeMap::new();
-    for (shard, _) in &sim.cluster.shards {
+    let has_copy = |shard: &ShardId| replicas.iter().any(|replica| replica.shard == *shard && !replica.members.is_empty());
+    let unpublished = sim.cluster.catalog().ordered_split().map(|split| split.child).filter(has_copy);
+    for shard in sim.cluster.shards.iter().map(|(shard, _)| shard).chain(&unpublished) {
         let copies = || replicas.iter().filter(|replica| replica.shard == *shard && !replica.members.is_empty());
         if let Some(operators) = sim.control.operators.as_mut().filter(|_| copies().next().is_none()) {
             operators.checker.lost_shards.insert(*shard);
@@ -220,6 +229,19 @@ fn forget_lost_entries(sim: &mut Simulation, lost: &[StoreId]) -> BTreeMap<Shard
         sim.checkers.forget_after(*shard, *index, lost);
     }
     ends.into_iter().map(|(shard, (_, hlc))| (shard, hlc)).collect()
+}
+
+/// The checks forget an unpublished child that has no copy, if its parent is to be recovered. It comes back only if the parent replays the split.
+/// Returns it, with the last write that it must keep then.
+fn forget_lost_child(sim: &mut Simulation, lost: &[StoreId], kept: &BTreeMap<ShardId, Hlc>) -> Option<(ShardId, Hlc)> {
+    let split = sim.cluster.catalog().ordered_split().copied().filter(|split| kept.contains_key(&split.parent))?;
+    let replicas: Vec<ShardReport> = sim.cluster.reports().into_iter().flat_map(|report| report.shards).collect();
+    if replicas.iter().any(|replica| replica.shard == split.child && !replica.members.is_empty()) {
+        return None;
+    }
+    sim.checkers.forget_after(split.child, 0, lost);
+    let unsplit = replicas.iter().filter(|replica| replica.shard == split.parent && replica.slots == split.slots);
+    Some((split.child, unsplit.map(|replica| replica.hlc).max().unwrap_or_default()))
 }
 
 fn set_crash_points(cx: &mut Context, cluster: &mut Cluster) {
