@@ -24,7 +24,7 @@ use strata_engine::{
     tablet::{MemoryTablet, Tablet},
 };
 use strata_node::{bridge::segment_rows, descriptor::ReplicaRecord};
-use strata_node_api::ShardReport;
+use strata_node_api::{Recovery, ShardReport};
 
 /// Follows the references from checkpoint documents to their files.
 #[derive(Default)]
@@ -99,16 +99,24 @@ pub(super) fn check_cuts(cx: &Context, cluster: &Cluster) -> Result<(), Violatio
 /// A recovered shard promises nothing that a restore would overlook.
 pub(super) fn check_fork(cx: &Context, cluster: &Cluster, replica: &ShardReport) -> Result<(), Violation> {
     let (Some(bucket), Some(archive), false) = (&cluster.bucket, &replica.archive, replica.recoveries.is_empty()) else { return Ok(()) };
-    // A survivor that went on before a new archive was published had nothing to fork.
-    if cx.options.disaster == Some(Disaster::ArchiveLost) && replica.recoveries.iter().all(|recovery| recovery.fork.is_none()) {
+    let store = bucket.store.inner();
+    let Some(newest) = newest_document(store, bucket.first.incarnation) else { return Ok(()) };
+    if archive.recovery_latest_millis == 0 || newest.shard(replica.shard).is_none_or(|of| !of.forks.is_empty()) {
         return Ok(());
     }
-    let newest = newest_document(bucket.store.inner(), bucket.first.incarnation);
-    if archive.recovery_latest_millis > 0 && newest.is_some_and(|newest| newest.shard(replica.shard).is_some_and(|of| of.forks.is_empty()))
-    {
-        return Err(Check::Promise.says(format!("shard {} counts as archived, and no cluster document has its fork", replica.shard)));
+    let needs_no_fork = |recovery: &Recovery| recovery.fork.is_none() && begins_after(cluster, store, &newest, recovery);
+    if cx.options.disaster == Some(Disaster::ArchiveLost) && replica.recoveries.iter().all(needs_no_fork) {
+        return Ok(());
     }
-    Ok(())
+    Err(Check::Promise.says(format!("shard {} counts as archived, and no cluster document has its fork", replica.shard)))
+}
+
+/// Whether a new archive has nothing to fork: no lost store may upload to it, and it has no state of the shard from before the recovery.
+fn begins_after(cluster: &Cluster, store: &MemoryObjects, newest: &ClusterDocument, recovery: &Recovery) -> bool {
+    let is_new = !newest.archive_epoch().is_first() && newest.shard(recovery.shard).is_some_and(|of| of.added_at().is_some());
+    let names_lost = newest.lives.iter().any(|life| cluster.nodes.iter().any(|node| node.disk.identity.banned.contains(&life.store)));
+    let first = store.peek(&layout().key(Name::Checkpoint(newest.incarnation, recovery.shard, 0)));
+    is_new && !names_lost && first.is_none_or(|bytes| CheckpointDocument::decode(&bytes).is_ok_and(|of| of.at.hlc >= recovery.last_write))
 }
 
 /// What the bucket must hold for a leader that has the newest state of its shard.
