@@ -327,6 +327,14 @@ pub async fn create_job(context: &Context, job: &Job) -> Result<(), Error> {
     Ok(())
 }
 
+/// Deletes the Job of a rehearsal with its pods, and no successor of its name.
+pub async fn delete_job(context: &Context, job: &Job) -> Result<(), Error> {
+    let as_read = Preconditions { uid: job.uid(), resource_version: None };
+    context.sources.api::<Job>().delete(&job.name_any(), &DeleteParams::background().preconditions(as_read)).await?;
+    tracing::info!(name = job.name_any(), "deleted a waiting rehearsal whose settings have changed");
+    Ok(())
+}
+
 /// Deletes a backup of a schedule, unless it has changed since it was read: its label may be gone.
 pub async fn delete_backup(context: &Context, backup: &KVBackup) -> Result<(), Error> {
     let api: Api<KVBackup> = Api::namespaced(context.client.clone(), &context.settings.namespace);

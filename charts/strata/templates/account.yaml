@@ -39,10 +39,10 @@ rules:
   - apiGroups: [strata.dev]
     resources: [kvbackups]
     verbs: [create, delete]
-  # Rehearsals of backups. Kubernetes deletes the finished Jobs.
+  # Rehearsals of backups. The operator replaces a waiting Job whose settings have changed; Kubernetes deletes the finished ones.
   - apiGroups: [batch]
     resources: [jobs]
-    verbs: [get, create]
+    verbs: [get, create, delete]
   # So that what the operator makes may name its KVCluster as an owner that blocks deletion.
   - apiGroups: [strata.dev]
     resources: [kvclusters/finalizers]

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     bucket,
-    names::{DEFAULT_REQUESTS, LABEL_REHEARSAL, Names, fingerprint},
+    names::{ANNOTATION_FINGERPRINT, DEFAULT_REQUESTS, LABEL_REHEARSAL, Names, fingerprint},
     observation::Defaults,
 };
 use k8s_openapi::{
@@ -76,7 +76,9 @@ pub fn job(schedule: &KVScheduledBackup, backup: &KVBackup, cluster: &KVCluster,
         ..JobSpec::default()
     };
     let owner_references = schedule.owner_ref(&()).map(|owner| vec![owner]);
-    let metadata = ObjectMeta { name: Some(name), labels: Some(labels), owner_references, ..ObjectMeta::default() };
+    let made_from = fingerprint(&serde_json::to_string(&spec).unwrap_or_default());
+    let annotations = Some(BTreeMap::from([(ANNOTATION_FINGERPRINT.to_owned(), made_from)]));
+    let metadata = ObjectMeta { name: Some(name), labels: Some(labels), annotations, owner_references, ..ObjectMeta::default() };
     Job { metadata, spec: Some(spec), status: None }
 }
 

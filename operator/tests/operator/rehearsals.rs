@@ -1,7 +1,11 @@
 //! Rehearsals: the digests of a backup, the Job, and the schedule's status.
 
 use crate::jobs::{serving, yaml};
-use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
+use k8s_openapi::{
+    api::{batch::v1::Job, core::v1::Pod},
+    apimachinery::pkg::apis::meta::v1::Time,
+    jiff::Timestamp,
+};
 use kube::{
     ResourceExt,
     runtime::{reflector, watcher::Event},
@@ -200,4 +204,43 @@ fn pod_labels_make_the_job_neither_a_mirror_nor_an_endpoint() {
     let labels = template.metadata.and_then(|metadata| metadata.labels).unwrap_or_default();
     assert_eq!(Vec::from_iter(labels.into_keys()), ["app", "app.kubernetes.io/name", "strata.dev/rehearsal"]);
     assert_eq!(template.spec.and_then(|pod| pod.readiness_gates).map(|gates| gates.len()), Some(1));
+}
+
+fn pod_with(status: &str) -> Pod {
+    yaml(&format!("{{metadata: {{name: p, creationTimestamp: '1970-01-01T00:00:00Z'}}, status: {status}}}"))
+}
+
+#[test]
+fn the_status_says_why_a_pod_does_not_start() {
+    let found: Job = yaml("metadata: {name: j, creationTimestamp: '1970-01-01T00:00:00Z'}");
+    let unplaced = pod_with("{phase: Pending, conditions: [{type: PodScheduled, status: 'False', message: no room}]}");
+    let unpulled = pod_with("{phase: Pending, containerStatuses: [{name: rehearse, state: {waiting: {reason: ErrImagePull}}}]}");
+    for (pods, reason, words) in [
+        (vec![unplaced], "NotStarted", "the scheduler says: no room"),
+        (vec![pod_with("{phase: Failed}"), unpulled], "NotStarted", "the pod p is Pending: ErrImagePull"),
+        (Vec::new(), "NotStarted", "the Job j has no pod"),
+        (vec![pod_with("{phase: Running}")], "Pending", "no rehearsal has ended"),
+    ] {
+        assert_eq!(rehearsal::unfinished(time_of_millis(59_000).0, &found, &pods), Progress::Running("j".to_owned()));
+        let (now, mut status) = (time_of_millis(60_000).0, strata_crds::KVScheduledBackupStatus::default());
+        rehearsal::report(now, &nightly(), rehearsal::unfinished(now, &found, &pods), &mut status);
+        let said = status.conditions.remove(0);
+        assert!(said.reason == reason && said.message.contains(words), "{said:?}");
+        assert_eq!(status.rehearsal.and_then(|state| state.job).as_deref(), Some("j"));
+    }
+}
+
+#[test]
+fn only_a_waiting_job_with_other_settings_is_replaced() {
+    let seen = serving();
+    let object: KVBackup = yaml("{metadata: {name: one}, spec: {clusterRef: {name: orders}}}");
+    let made = |settings: &str| {
+        let mut schedule = nightly();
+        schedule.spec.rehearsal = Some(yaml(settings));
+        job(&schedule, &object, &seen.cluster, &yaml("{bucket: strata, pathStyle: false}"), &seen.defaults)
+    };
+    let edits = ["{}", "{every: 1h}", "{scratchSize: 5Gi}", "{scratchClassName: fast}"];
+    assert_eq!(edits.map(|edit| rehearsal::is_outdated(&made("{}"), &made(edit))), [false, false, true, true]);
+    let phases = ["{phase: Pending}", "{phase: Running}", "{phase: Succeeded}", "{phase: Failed}"];
+    assert_eq!(phases.map(|phase| rehearsal::awaits_pod(&[pod_with(phase)])), [true, false, false, false]);
 }

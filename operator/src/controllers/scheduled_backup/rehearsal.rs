@@ -12,7 +12,7 @@ use crate::{
     act,
     context::Context,
     error::Error,
-    names::{ANNOTATION_DIGEST_TIMEOUT, LABEL_REHEARSAL},
+    names::{ANNOTATION_DIGEST_TIMEOUT, ANNOTATION_FINGERPRINT, LABEL_REHEARSAL},
     observe,
     resources::rehearsal::{job, job_name, timeout},
     status::{self, Change},
@@ -37,15 +37,20 @@ const DIGEST_TIMEOUT: &str = "15m";
 /// Maximum length of a verdict, in bytes. With the backup's name, it must fit into an event.
 const MESSAGE_BYTES_MAX: usize = 900;
 
+/// How long a pod may wait before the status reports it. Every pod waits briefly for its volume and its image.
+const START_GRACE: Duration = Duration::from_secs(60);
+
 /// How far the pending rehearsal is.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Progress {
     /// No Job is due, or the schedule is suspended.
     Idle,
-    /// The Job cannot be read or created. The next pass tries again.
+    /// The Job cannot be read, created or replaced. The next pass tries again.
     Blocked(ErrorClass, String),
     /// The Job of this name exists.
     Running(String),
+    /// The Job of this name exists, but its pod does not start, for this reason.
+    NotStarted(String, String),
     /// The Job has ended.
     Ended(RehearsalResult),
 }
@@ -83,7 +88,7 @@ pub(super) fn annotate(schedule: &KVScheduledBackup, backups: &[KVBackup], run: 
     backup
 }
 
-/// Reads the Job of the pending backup, or creates it.
+/// Reads the Job of the pending backup, or creates it. A Job that waits for its pod is replaced if its settings have changed.
 pub(super) async fn advance(context: &Context, now: Timestamp, schedule: &KVScheduledBackup, backups: &[KVBackup]) -> Progress {
     let Some(backup) = pending(schedule, backups).filter(|backup| summary(backup).is_some()) else { return Progress::Idle };
     read_or_create(context, now, schedule, backup).await.unwrap_or_else(|error| match error.rejection() {
@@ -94,9 +99,18 @@ pub(super) async fn advance(context: &Context, now: Timestamp, schedule: &KVSche
 
 async fn read_or_create(context: &Context, now: Timestamp, schedule: &KVScheduledBackup, backup: &KVBackup) -> Result<Progress, Error> {
     let (reader, name) = (context.sources.live(), job_name(schedule, backup));
+    let mut waiting: Option<(Job, Vec<Pod>)> = None;
     if let Some(found) = reader.get::<Job>(&name).await? {
-        let pods: Vec<Pod> = reader.list_by_label(LABEL_REHEARSAL, &name, |_| true).await?;
-        return Ok(result(now, backup, &found, &pods).map_or(Progress::Running(name), Progress::Ended));
+        // The pods of a replaced Job have the same label.
+        let is_own = |pod: &Pod| pod.owner_references().iter().any(|owner| Some(&owner.uid) == found.metadata.uid.as_ref());
+        let pods: Vec<Pod> = reader.list_by_label(LABEL_REHEARSAL, &name, is_own).await?;
+        if let Some(ended) = result(now, backup, &found, &pods) {
+            return Ok(Progress::Ended(ended));
+        }
+        if schedule.spec.suspend || !awaits_pod(&pods) {
+            return Ok(unfinished(now, &found, &pods));
+        }
+        waiting = Some((found, pods));
     }
     if schedule.spec.suspend {
         return Ok(Progress::Idle);
@@ -108,8 +122,56 @@ async fn read_or_create(context: &Context, now: Timestamp, schedule: &KVSchedule
     let (fact, _) = observe::stores::store(context, reader, store_name).await?;
     // Like the nodes, the Job keeps the settings that worked until new ones do.
     let Some(store) = fact.verified.or(fact.spec) else { return Ok(missing("KVObjectStore", store_name)) };
-    act::create_job(context, &job(schedule, backup, &cluster, &store, &context.defaults)).await?;
+    let wanted = job(schedule, backup, &cluster, &store, &context.defaults);
+    if let Some((found, pods)) = waiting {
+        if !is_outdated(&found, &wanted) {
+            return Ok(unfinished(now, &found, &pods));
+        }
+        act::delete_job(context, &found).await?;
+    }
+    act::create_job(context, &wanted).await?;
     Ok(Progress::Running(name))
+}
+
+fn is_pending(pod: &Pod) -> bool {
+    pod.status.as_ref().and_then(|status| status.phase.as_deref()) == Some("Pending")
+}
+
+/// Whether an unfinished Job with these pods waits for one to start. Replacing it then loses no work.
+pub fn awaits_pod(pods: &[Pod]) -> bool {
+    pods.is_empty() || pods.iter().any(is_pending)
+}
+
+/// Whether a Job was made from other settings. The specs cannot be compared, since the API server adds defaults.
+pub fn is_outdated(found: &Job, wanted: &Job) -> bool {
+    found.annotations().get(ANNOTATION_FINGERPRINT) != wanted.annotations().get(ANNOTATION_FINGERPRINT)
+}
+
+/// The progress of a Job that has not ended.
+pub fn unfinished(now: Timestamp, job: &Job, pods: &[Pod]) -> Progress {
+    let (name, pod) = (job.name_any(), pods.iter().find(|pod| is_pending(pod)));
+    let since = pod.map_or(&job.metadata, |pod| &pod.metadata).creation_timestamp.as_ref();
+    let is_late = since.is_some_and(|since| since.0.checked_add(START_GRACE).is_ok_and(|end| end <= now));
+    if !is_late || !awaits_pod(pods) {
+        return Progress::Running(name);
+    }
+    let message = match pod {
+        Some(pod) => format!("the pod {} is Pending: {}", pod.name_any(), obstacle(pod).as_deref().unwrap_or("see its events")),
+        None => format!("the Job {name} has no pod: see its events for a quota or a policy that refuses one"),
+    };
+    Progress::NotStarted(name, shortened(&message))
+}
+
+/// Why a pod is pending, in the words of the scheduler or the kubelet.
+fn obstacle(pod: &Pod) -> Option<String> {
+    let status = pod.status.as_ref()?;
+    if let Some(refusal) = status.conditions.iter().flatten().find(|one| one.type_ == "PodScheduled" && one.status == "False") {
+        return Some(format!(
+            "check scratchSize and scratchClassName of spec.rehearsal; the scheduler says: {}",
+            refusal.message.as_ref()?
+        ));
+    }
+    status.container_statuses.iter().flatten().find_map(|container| container.state.as_ref()?.waiting.as_ref()?.reason.clone())
 }
 
 /// The result of a Job that has ended. The verdict is the termination message of its last pod.
@@ -169,13 +231,14 @@ pub fn report(now: Timestamp, schedule: &KVScheduledBackup, progress: Progress, 
     let state = status.rehearsal.get_or_insert_default();
     state.enabled_at.get_or_insert(Time(now));
     state.max_age_seconds = i32::try_from(max_age.as_secs()).unwrap_or(i32::MAX).into();
-    state.job = if let Progress::Running(name) = &progress { Some(name.clone()) } else { None };
+    state.job = if let Progress::Running(name) | Progress::NotStarted(name, _) = &progress { Some(name.clone()) } else { None };
     if let Progress::Ended(ended) = &progress {
         state.last = Some(ended.clone());
         state.last_passed = ended.passed.then(|| ended.clone()).or(state.last_passed.take());
     }
     let (holds, reason, message) = match (progress, &state.last) {
         (Progress::Blocked(class, message), _) => (false, class.name(), message),
+        (Progress::NotStarted(_, message), _) => (false, "NotStarted".to_owned(), message),
         (_, Some(last)) => (last.passed, last.reason.clone(), format!("KVBackup {}: {}", last.backup, last.message)),
         (_, None) => (false, "Pending".to_owned(), "no rehearsal has ended yet".to_owned()),
     };
