@@ -146,6 +146,7 @@ fn conclude(now: Timestamp, backup: &KVBackup, mut status: KVBackupStatus, held:
         status.problem = None;
     }
     status.phase = phase;
+    let message = if status.problem.is_none() { digests::with_warning(backup, message) } else { message };
     let change = Change { now, generation: backup.metadata.generation, reason, message };
     status.conditions = [("Complete", JobPhase::Complete), ("Failed", JobPhase::Failed)]
         .map(|(kind, wanted)| status::condition(&old.conditions, &change, kind, phase == wanted))

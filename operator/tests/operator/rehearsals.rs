@@ -42,11 +42,16 @@ fn backup_after(state: &ComparisonState, millis: u64) -> (JobPhase, usize, Optio
 
 /// Likewise, where the bucket has each log up to `archived`. The digests are of entry 12.
 fn backup_archived_to(archived: u64, state: &ComparisonState, millis: u64) -> (JobPhase, usize, Option<Time>) {
+    let status = backup_with_timeout("1m", archived, state, millis);
+    (status.phase, status.digests.len(), status.time)
+}
+
+fn backup_with_timeout(timeout: &str, archived: u64, state: &ComparisonState, millis: u64) -> KVBackupStatus {
     let mut seen = serving();
     seen.cluster.status.get_or_insert_default().recovery =
         Some(RecoveryStatus { latest: Some(time_of_millis(9_000)), ..RecoveryStatus::default() });
-    let mut object: KVBackup =
-        yaml("{metadata: {name: one, annotations: {strata.dev/digest-timeout: 1m}}, spec: {clusterRef: {name: orders}}}");
+    let mut object: KVBackup = yaml("{metadata: {name: one}, spec: {clusterRef: {name: orders}}}");
+    object.annotations_mut().insert("strata.dev/digest-timeout".to_owned(), timeout.to_owned());
     assert_eq!([5_000, 5_500].map(|millis| pass(millis, &mut object, &seen)), [0, 0], "checkpoints come first");
     for held in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
         let at = ShardOrigin { shard: held.shard, fork_epoch: 0, index: 9, term: 6, hlc: Hlc::from_millis(6_000) };
@@ -64,8 +69,17 @@ fn backup_archived_to(archived: u64, state: &ComparisonState, millis: u64) -> (J
         seen.reports.values_mut().filter_map(|report| report.archive.as_mut()).for_each(|archive| archive.backups.push(record.clone()));
         pass(millis, &mut object, &seen);
     }
-    let status = object.status.unwrap_or_default();
-    (status.phase, status.digests.len(), status.time)
+    object.status.unwrap_or_default()
+}
+
+#[test]
+fn a_malformed_digest_timeout_is_reported_and_costs_no_digest() {
+    let done = ComparisonState::Done { records: 1, digest: "ab".to_owned() };
+    for (timeout, is_malformed) in [("90s", false), ("soon", true), ("15", true), ("", true)] {
+        let status = backup_with_timeout(timeout, 12, &done, 9_000);
+        let warns = status.conditions[0].message.contains("strata.dev/digest-timeout is not valid");
+        assert_eq!((status.phase, status.digests.len(), warns), (JobPhase::Complete, 2, is_malformed), "{timeout}");
+    }
 }
 
 #[test]

@@ -18,6 +18,17 @@ use strata_node_api::{ComparisonState, Order, OrderKind, ShardReport, ShardRole}
 /// Maximum number of tablets that a node digests at once. It fails further digests.
 const DIGESTS_PER_NODE_MAX: usize = 2;
 
+/// The timeout if the annotation is malformed, in minutes.
+const FALLBACK_MINUTES: u64 = 15;
+
+/// Adds a warning to a message of the status if the annotation is malformed. A typing error must not cost the backup.
+pub(super) fn with_warning(backup: &KVBackup, message: String) -> String {
+    if backup.annotations().get(ANNOTATION_DIGEST_TIMEOUT).is_none_or(|text| Period(text.clone()).millis().is_some()) {
+        return message;
+    }
+    format!("{message}; {ANNOTATION_DIGEST_TIMEOUT} is not valid, so {FALLBACK_MINUTES}m applies: write a whole number with s, m or h")
+}
+
 /// Notes the digests that nodes report, and orders the next ones. Returns whether the backup should wait for more.
 pub(super) fn collect(
     now: Timestamp,
@@ -28,7 +39,8 @@ pub(super) fn collect(
     orders: &mut Vec<Act>,
 ) -> bool {
     status.digests.retain(|digest| shards.iter().any(|shard| shard.to_string() == digest.shard));
-    let timeout = backup.annotations().get(ANNOTATION_DIGEST_TIMEOUT).and_then(|text| Period(text.clone()).millis());
+    let timeout =
+        backup.annotations().get(ANNOTATION_DIGEST_TIMEOUT).map(|text| Period(text.clone()).millis().unwrap_or(FALLBACK_MINUTES * 60_000));
     let (Some(timeout), Some(state)) = (timeout, seen.state()) else { return false };
     let Some(started) = status.digests_started_at.as_ref().map(|time| time.0) else {
         // It names the comparison, so it is persisted before the first order.
