@@ -92,7 +92,9 @@ pub fn decide<'a>(now: Timestamp, schedule: &KVScheduledBackup, backups: &'a [KV
         Ok(_) if schedule.spec.suspend => Some(("Suspended".to_owned(), "spec.suspend is true".to_owned())),
         Ok((due, next)) => {
             let unfinished = own.iter().find(|backup| ended_at(backup).is_none());
-            if unfinished.is_none() && status.last_run.as_ref().is_none_or(|last| last.0 < due) {
+            // After an edit, the last time may lie before the schedule existed. That is no missed run.
+            let existed = schedule.metadata.creation_timestamp.as_ref().is_none_or(|created| created.0 <= due);
+            if unfinished.is_none() && status.last_run.as_ref().is_none_or(|last| existed && last.0 < due) {
                 (create, status.last_run) = (Some(rehearsal::annotate(schedule, backups, due, backup_for(schedule, due))), Some(Time(due)));
             }
             status.next_run = Some(Time(next));
@@ -101,7 +103,7 @@ pub fn decide<'a>(now: Timestamp, schedule: &KVScheduledBackup, backups: &'a [KV
             let spared: Vec<&String> = in_use.chain(rehearsed).chain(status.newest.as_ref().map(|newest| &newest.name)).collect();
             let is_old = |ended: Timestamp| ended.checked_add(keep_for).is_ok_and(|end| end <= now);
             delete.extend(own.iter().filter(|backup| ended_at(backup).is_some_and(is_old) && !spared.contains(&&backup.name_any())));
-            let is_overdue = status.last_run.as_ref().is_some_and(|last| last.0 < due);
+            let is_overdue = existed && status.last_run.as_ref().is_some_and(|last| last.0 < due);
             unfinished.or_else(|| own.iter().max_by_key(|backup| ended_at(backup))).and_then(|last| trouble_of(last, is_overdue))
         }
     };

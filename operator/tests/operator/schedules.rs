@@ -109,3 +109,17 @@ fn a_schedule_that_loses_keep_for_deletes_nothing_sooner() {
     shop.days(1, JobPhase::Complete);
     assert_eq!(shop.names().len(), 42);
 }
+
+#[test]
+fn an_edit_makes_up_for_no_time_before_the_schedule_existed() {
+    for phase in [JobPhase::Complete, JobPhase::Running] {
+        let mut shop = Namespace::with("0 3 1 * *");
+        shop.schedule.metadata.creation_timestamp = Some(Time(shop.now));
+        shop.days(1, phase);
+        shop.schedule.spec.schedule = "0 9 1,4 * *".to_owned();
+        shop.days(1, phase);
+        assert!(shop.ready().starts_with("True"), "{}", shop.ready());
+        shop.days(1, JobPhase::Complete);
+        assert_eq!(shop.names(), ["nightly-20260301-0300", "nightly-20260304-0900"]);
+    }
+}
