@@ -186,7 +186,7 @@ pub struct RestorePlan {
     /// The `status.incarnation` of the source cluster whose data is restored.
     pub parent: String,
     /// The restore gives the state as of this time. This is earlier than the target time if nothing was written just before the target
-    /// time.
+    /// time. It is absent if nothing was ever written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reachable: Option<Time>,
     /// Number of shards.

@@ -208,7 +208,7 @@ fn shown(plan: &PlannedRestore) -> RestorePlan {
     let number = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
     RestorePlan {
         parent: plan.parent.incarnation.to_string(),
-        reachable: Some(time_of_millis(plan.last_write.millis())),
+        reachable: (plan.last_write.millis() > 0).then(|| time_of_millis(plan.last_write.millis())),
         shards: i32::try_from(plan.shards.len()).unwrap_or(i32::MAX),
         checkpoint_bytes: number(plan.file_bytes),
         log_bytes: number(plan.log_bytes),

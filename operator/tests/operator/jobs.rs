@@ -285,6 +285,15 @@ fn a_plan_says_what_it_takes_and_moves_nothing() {
 }
 
 #[test]
+fn the_plan_of_a_cluster_that_was_never_written_has_no_time() {
+    let (fact, Inquiry::Found(written)) = asked("Plan", "{type: Latest}", "") else { panic!("the bucket answers") };
+    let mut empty = (*written).clone();
+    empty.plan.iter_mut().flatten().for_each(|plan| plan.last_write = Hlc::ZERO);
+    let status = restore::decide(at(1), &fact, &StoreFact::default(), Some(&Inquiry::Found(Arc::new(empty))), None);
+    assert_eq!(status.plan.map(|plan| plan.reachable), Some(None));
+}
+
+#[test]
 fn a_target_before_the_first_write_is_no_empty_cluster() {
     let (fact, answer) = asked("NewCluster", "{type: Time, time: '1970-01-01T00:00:02Z'}", "");
     let failed = restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), None);

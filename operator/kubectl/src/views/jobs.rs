@@ -79,7 +79,7 @@ impl View for RestorePlan {
     fn text(&self) -> String {
         fields([
             ("Incarnation", Some(self.parent.clone())),
-            ("Last write", self.reachable.as_ref().map(|time| time.0.to_string())),
+            ("Last write", Some(self.reachable.as_ref().map_or_else(|| "none".to_owned(), |time| time.0.to_string()))),
             ("Shards", Some(self.shards.to_string())),
             ("Checkpoints", Some(size(self.checkpoint_bytes))),
             ("Log to replay", Some(size(self.log_bytes))),

@@ -48,3 +48,9 @@ fn progress_follows_the_status_of_the_current_spec() {
     cluster.metadata.generation = Some(8);
     assert_eq!(cluster.step(), running(0, "waiting for the operator"));
 }
+
+#[test]
+fn a_plan_without_a_write_says_so() {
+    let text = RestorePlan { reachable: None, ..input("plan") }.text();
+    assert!(text.lines().any(|line| line.starts_with("Last write:") && line.ends_with(" none")), "{text}");
+}
