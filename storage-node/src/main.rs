@@ -72,7 +72,7 @@ enum Command {
     VerifyBucket(verify_bucket::Arguments),
     /// Restores a backup into a scratch folder, one shard at a time, and compares it with digests of the cluster. It only reads the bucket.
     ///
-    /// Exit codes: 0 if the backup passed, 1 if it failed, 2 if there is no verdict.
+    /// Exit codes: 0 if the backup passed, 1 if it failed or does not exist, 2 if there is no verdict.
     Rehearse(Box<rehearse::Arguments>),
     /// Deletes the archive of a cluster that is gone for good, with its backups and cold values. Without --delete it only checks.
     ///
