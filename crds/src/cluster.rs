@@ -13,7 +13,7 @@ mod status;
 mod tables;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
-pub use archive::{Archive, OnStoreDown};
+pub use archive::{Archive, ArchiveLocation, ArchiveStatus, OnStoreDown};
 pub use balance::{Balance, LeaderBalance};
 pub use cleanup::{CleanupStatus, Hold, HoldState, HoldStatus};
 pub use durability::{Acknowledge, DurabilityPolicy};

@@ -1,6 +1,6 @@
 //! What a cluster is made of in Kubernetes: pure functions from a KVCluster to objects, one file each.
 //!
-//! A pod's template depends on the spec of the KVCluster and of its KVObjectStore alone, never on a status, and never on the operator's version: upgrading the operator restarts nothing.
+//! A pod's template depends on the spec of the KVCluster and of its KVObjectStore and on `status.archive`, and never on the operator's version: upgrading the operator restarts nothing.
 
 mod account;
 mod config_map;

@@ -1,6 +1,6 @@
 //! `spec.archive`: where a cluster is archived, and for how long.
 
-use super::Hold;
+use super::{Hold, KVCluster};
 use crate::{
     Period, Reference, Size,
     quantity::{is_bytes, is_days, is_period},
@@ -51,7 +51,7 @@ pub struct Archive {
     #[serde(default)]
     pub on_store_down: OnStoreDown,
     /// Gives up the archive with this id, and begins a new one at `path`, which must be empty. Earlier moments and backups cannot be restored
-    /// from the new archive. `status.problems` names the id, which for a first archive is `status.incarnation`. Needs feature level 8.
+    /// from the new archive. The id is in `status.archive.id`. Needs feature level 8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 32))]
     pub abandon: Option<String>,
@@ -63,6 +63,52 @@ pub struct Archive {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub holds: Vec<Hold>,
+}
+
+/// The archive that the cluster writes.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ArchiveStatus {
+    /// Id of the archive, for `spec.archive.abandon`. It changes with each new archive and each restore.
+    pub id: String,
+    /// The value that `spec.archive.abandon` had when the archive got this id. It may stay in the manifest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub abandoned: Option<String>,
+    /// Where the archive is, once a node has written it. Nodes keep this location until the operator accepts `spec.archive.abandon`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub location: Option<ArchiveLocation>,
+    /// Where a new archive begins, while nodes restart for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_location: Option<ArchiveLocation>,
+}
+
+/// A path in a bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveLocation {
+    /// Name of the KVObjectStore.
+    pub object_store: String,
+    /// Path in its bucket.
+    pub path: String,
+}
+
+impl KVCluster {
+    /// The location that nodes are given, if the status has one. It overrides that of the spec.
+    pub fn archive_location(&self) -> Option<&ArchiveLocation> {
+        let archive = self.status.as_ref()?.archive.as_ref()?;
+        archive.next_location.as_ref().or(archive.location.as_ref())
+    }
+
+    /// Name of the KVObjectStore that nodes are given; none without an archive.
+    pub fn archive_store_name(&self) -> Option<&String> {
+        let declared = &self.spec.archive.as_ref()?.object_store_ref.name;
+        Some(self.archive_location().map_or(declared, |location| &location.object_store))
+    }
+
+    /// Whether nodes are given a location at which the new archive has not begun yet.
+    pub fn is_leaving_archive(&self) -> bool {
+        self.status.as_ref().and_then(|status| status.archive.as_ref()).is_some_and(|archive| archive.next_location.is_some())
+    }
 }
 
 /// In CEL: the same edit sets, changes or removes `abandon`.

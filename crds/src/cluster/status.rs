@@ -1,6 +1,6 @@
 //! What is known of a cluster.
 
-use super::{CleanupStatus, LostQuorum, MirrorStatus, QuarantineStatus, RecoveredShard, ScrubStatus, SplitStatus};
+use super::{ArchiveStatus, CleanupStatus, LostQuorum, MirrorStatus, QuarantineStatus, RecoveredShard, ScrubStatus, SplitStatus};
 use crate::{AccessStatus, Condition, Problem, Size, TableStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -56,6 +56,9 @@ pub struct KVClusterStatus {
     /// State of the TLS certificate and of the Secret with users. Present only if the spec configures either of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub access: Option<AccessStatus>,
+    /// Id and location of the archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveStatus>,
     /// Whether `spec.archive` can be added to the running cluster, and how far that is. This field disappears once the cluster can be restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub adding_archive: Option<AddingArchive>,

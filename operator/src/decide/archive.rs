@@ -1,6 +1,7 @@
 //! The archive of a cluster that has begun: its first document, the claim of its path, and what the bucket would bring back.
 
 pub(super) mod abandon;
+pub(super) mod location;
 
 use super::{add_archive, epoch::NotYet, orders, restore_plan, status};
 use crate::{
@@ -31,7 +32,7 @@ pub(super) struct Parts {
 pub(super) fn question(seen: &Observation, state: &OperatorState) -> Option<Question> {
     let is_known = state.plan.document.is_some();
     let question = origin::document_question(seen, state.incarnation).filter(|_| !is_known || is_refused(seen));
-    question.into_iter().chain(abandon::question(seen, &Life::of(state))).find(|question| !seen.answers.contains_key(question))
+    question.filter(|question| !seen.answers.contains_key(question))
 }
 
 fn is_refused(seen: &Observation) -> bool {
@@ -111,6 +112,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch, parts: Option
     if let Some((class, message)) = trouble(seen, life, parts) {
         status::problem(seen, &mut decision.status, class, message, true);
     }
+    let is_abandoned = abandon::tell(seen, life, &mut decision.status);
     let Some(parts) = parts else {
         return match decision.status.adding_archive {
             Some(AddingArchive::Pending) => add_archive::tell_pending(seen, finding(seen, life), decision),
@@ -118,7 +120,6 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch, parts: Option
         };
     };
     decision.acts.extend(claims(seen, life, epoch, parts));
-    let is_abandoned = abandon::tell(seen, life, &mut decision.status);
     let seen = &*abandon::without_abandoned(seen, parts.document.archive_epoch());
     for (pod, report) in life::ours(seen, life) {
         say(seen, life, pod, report, decision);
@@ -151,8 +152,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch, parts: Option
 
 /// What keeps the bucket from being read, where it is asked.
 fn trouble(seen: &Observation, life: &Life, parts: Option<&Parts>) -> Option<origin::Trouble> {
-    let archive = seen.cluster.spec.archive.as_ref()?;
-    if let Some(problem) = seen.stores.get(&archive.object_store_ref.name).and_then(|fact| fact.problem.clone()) {
+    if let Some(problem) = seen.stores.get(seen.cluster.archive_store_name()?).and_then(|fact| fact.problem.clone()) {
         return Some(problem);
     }
     match seen.answers.get(&origin::document_question(seen, life.incarnation)?) {

@@ -51,7 +51,7 @@ pub(super) fn wanted(seen: &Observation) -> (Vec<DynamicObject>, Kept) {
     let kept = Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen), lacks_resources, images_without_request };
     // Nodes keep the settings of the bucket that worked, until new ones do.
     let store = |name: &String| seen.stores.get(name).and_then(|store| store.verified.as_ref().or(store.spec.as_ref()));
-    let archive = seen.cluster.spec.archive.as_ref().and_then(|archive| store(&archive.object_store_ref.name));
+    let archive = seen.cluster.archive_store_name().and_then(store);
     let source = seen.cluster.spec.bootstrap.source_store_ref.as_ref().and_then(|source| store(&source.name));
     (resources::objects(&seen.cluster, resources::Stores { archive, source }, &seen.defaults, &kept), kept)
 }

@@ -34,7 +34,8 @@ const GIVE_UP_INDEX_MILLIS: u64 = 24 * 3_600_000;
 
 /// The orders that record backups in the bucket, release those that were deleted, and trim the archive.
 pub(super) fn go_on(seen: &Observation, life: &Life, epoch: Epoch) -> Vec<Act> {
-    let Some((pod, store, archive)) = path_holder(seen, life) else { return Vec::new() };
+    // The node may still have the old path, whose restores are no longer observed.
+    let Some((pod, store, archive)) = path_holder(seen, life).filter(|_| !seen.cluster.is_leaving_archive()) else { return Vec::new() };
     let unrecorded = unrecorded(seen, life, archive);
     let records = unrecorded.iter().filter_map(|backup| record_backup(seen, backup.name_any(), backup.status.as_ref()?));
     let order = |kind, reason| orders::order(life, epoch, pod.clone(), store, kind, reason);

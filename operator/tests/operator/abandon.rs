@@ -1,5 +1,7 @@
 //! When `spec.archive.abandon` begins a new archive, and when it must not.
 
+mod location;
+
 use crate::decide::seen_after;
 use kube::ResourceExt;
 use std::sync::Arc;
@@ -62,7 +64,7 @@ fn a_new_archive_needs_the_right_id_and_a_path_with_nothing_but_segments() {
     }
     seen.cluster.spec.archive.as_mut().expect("it has one").abandon = Some("true".to_owned());
     assert!(!begins(&seen, &[]));
-    let remedy = format!("spec.archive.abandon to \"{incarnation}\": its value \"true\" does not name");
+    let remedy = format!("spec.archive.abandon is \"true\", but the archive's id is \"{incarnation}\"");
     assert!(decide(&seen).status.problems.iter().any(|problem| problem.message.contains(&remedy)));
 }
 
