@@ -158,7 +158,7 @@ pub fn decide(
     let planned = match (status.plan.is_some(), origin::source(fact)) {
         (true, _) => Ok(()),
         (false, Err((class, message))) => Err((JobPhase::Waiting, Some(class), message)),
-        (false, Ok(source)) => read(&source, store, answer).map(|plan| status.plan = Some(plan)),
+        (false, Ok(source)) => read(fact, &source, store, answer).map(|plan| status.plan = Some(plan)),
     };
     let (phase, class, message) = match (planned, restore.spec.mode) {
         (Err(said), _) => said,
@@ -178,7 +178,7 @@ pub fn decide(
 }
 
 /// The plan, or why there is none yet, or none at all.
-fn read(source: &Source, store: &StoreFact, answer: Option<&Inquiry>) -> Result<RestorePlan, Said> {
+fn read(fact: &RestoreFact, source: &Source, store: &StoreFact, answer: Option<&Inquiry>) -> Result<RestorePlan, Said> {
     if let Some((class, message)) = &store.problem {
         return Err((JobPhase::Waiting, Some(*class), message.clone()));
     }
@@ -198,7 +198,12 @@ fn read(source: &Source, store: &StoreFact, answer: Option<&Inquiry>) -> Result<
         Some(Err(error)) => {
             let is_final = matches!(error, PlanError::TooEarly { .. } | PlanError::Lineage(LineageError::NoSuchIncarnation { .. }));
             let phase = if is_final { JobPhase::Failed } else { JobPhase::Waiting };
-            Err((phase, Some(origin::class_of(error)), error.to_string()))
+            let made_at = fact.backup.as_ref().and_then(|backup| backup.status.as_ref()?.path.as_ref());
+            let message = match made_at.filter(|path| **path != source.question.path) {
+                Some(path) => format!("{error}; the KVBackup of that name has status.path {path}: create a KVRestore with that path"),
+                None => error.to_string(),
+            };
+            Err((phase, Some(origin::class_of(error)), message))
         }
         None => Err((JobPhase::Running, None, "the bucket is being read".to_owned())),
     }

@@ -130,6 +130,13 @@ fn is_of_life(backup: &KVBackup, seen: &Observation, life: &Life) -> bool {
     is_here && !is_abandoned && Some(&backup.spec.cluster_ref.name) == seen.cluster.metadata.name.as_ref()
 }
 
+/// Whether a backup was made in another archive. A restore ends the epoch, so after one only the path tells.
+fn is_elsewhere(backup: &KVBackup, seen: &Observation) -> bool {
+    let (Some(status), Some(state)) = (&backup.status, seen.state()) else { return false };
+    let epoch = super::archive::abandon::reported_epoch(seen, &Life::of(state));
+    super::is_backup_abandoned(status, epoch) || status.path.as_ref().is_some_and(|path| *path != origin::path(&seen.cluster))
+}
+
 fn retention_millis(seen: &Observation) -> Option<u64> {
     seen.cluster.spec.archive.as_ref()?.retention.as_ref()?.millis()
 }

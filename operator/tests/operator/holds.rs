@@ -81,7 +81,7 @@ fn a_hold_pauses_the_cleanup_until_it_expires_and_says_if_it_is_late() {
 #[test]
 fn a_hold_keeps_its_backup_after_the_kvbackup_was_deleted() {
     let mut seen = source(vec![hold(101, "backup: monday")]);
-    check(&seen, &["trim 89"], &["came too late"]);
+    check(&seen, &["trim 89"], &["no such backup"]);
     let record = |name: &str| RecordedBackup { name: name.to_owned(), time_millis: 7, namespace_uid: seen.namespace_uid.clone() };
     let records = vec![record("monday"), record("tuesday")];
     reports(&mut seen).for_each(|archive| archive.backups.clone_from(&records));
@@ -310,4 +310,56 @@ fn the_annotation_for_one_lost_index_does_not_give_up_the_next() {
         reports(&mut seen).for_each(|archive| archive.backups = vec![placeholder.clone()]);
         assert_eq!(decide(&seen).acts.iter().any(is_release), is_released, "{name}");
     }
+}
+
+/// A complete backup of an earlier incarnation.
+fn monday(path: &str) -> strata_crds::KVBackup {
+    let mut backup: strata_crds::KVBackup = yaml("{metadata: {name: monday}, spec: {clusterRef: {name: orders}}}");
+    let status = backup.status.get_or_insert_default();
+    (status.phase, status.path, status.incarnation) = (JobPhase::Complete, Some(path.to_owned()), Some(IncarnationId(7).to_string()));
+    backup
+}
+
+#[test]
+fn a_hold_and_a_restore_say_that_their_backup_is_at_an_abandoned_path() {
+    let mut seen = source(vec![hold(101, "backup: monday")]);
+    seen.backups.push(monday("shop/old"));
+    assert_eq!(check(&seen, &["trim 89"], &["in another archive"]).holds[0].state, HoldState::TooLate);
+    let mut restoring = Restoring::to("{type: Backup, backup: monday}");
+    restoring.fact.backup = Some(monday("shop/old"));
+    assert!(restoring.pass(100, None).problem.expect("it has no plan").message.contains("status.path shop/old"));
+}
+
+#[test]
+fn only_a_backup_of_this_archive_spares_its_incarnation_and_is_named() {
+    for (path, expected) in [("shop/orders", 1), ("shop/old", 0)] {
+        let mut seen = source(Vec::new());
+        seen.backups.push(monday(path));
+        seen.cluster.spec.archive.as_mut().expect("it archives").trim_earlier_incarnations = true;
+        seen.cluster.status.get_or_insert_default().phase = yaml("Running");
+        for report in seen.reports.values_mut() {
+            report.tables.get_or_insert_default().catalog.feature_level = strata_base::FeatureLevel::EARLIER_INCARNATIONS;
+        }
+        reports(&mut seen).for_each(|archive| archive.obstacles = Some(vec![format!("incarnation {} is not trimmed", IncarnationId(7))]));
+        let decision = decide(&seen);
+        let spared = decision.acts.into_iter().find_map(|act| {
+            let Act::Order { order, .. } = act else { return None };
+            if let OrderKind::TrimArchive { earlier_except, .. } = order.order { earlier_except } else { None }
+        });
+        assert_eq!(spared.map(|ids| ids.len()), Some(expected));
+        let held_by = decision.status.cleanup.unwrap_or_default().held_by;
+        assert_eq!(held_by.iter().filter(|text| text.contains("KVBackup monday")).count(), expected);
+    }
+}
+
+#[test]
+fn the_status_names_the_setting_that_trimming_earlier_incarnations_lacks() {
+    let mut seen = source(Vec::new());
+    seen.cluster.spec.archive.as_mut().expect("it archives").trim_earlier_incarnations = true;
+    seen.cluster.status.get_or_insert_default().feature_level = Some(yaml("{current: 7}"));
+    check(&seen, &["trim 90"], &["without spec.featureLevel 8"]);
+    seen.cluster.status.get_or_insert_default().feature_level = Some(yaml("{current: 8}"));
+    check(&seen, &["trim 90"], &[]);
+    seen.cluster.spec.archive.as_mut().expect("it archives").retention = None;
+    check(&seen, &[], &["without spec.archive.retention"]);
 }

@@ -3,7 +3,7 @@
 //! Nodes report only what the current incarnation keeps. For a hold on another one the operator plans the restore, in the passes after it has
 //! paused the cleanup. The status keeps the result until the spec is edited.
 
-use super::{millis, path_holder};
+use super::{is_elsewhere, millis, path_holder};
 use crate::{
     bucket::{Ask, Inquiry, Moment, Question},
     life::Life,
@@ -11,7 +11,7 @@ use crate::{
     origin,
 };
 use strata_archive::{read::lineage::LineageError, restore::PlanError};
-use strata_crds::{CleanupStatus, Hold, HoldState};
+use strata_crds::{CleanupStatus, Hold, HoldState, KVBackup};
 use strata_node_api::ArchiveReport;
 
 pub(super) fn declared(seen: &Observation) -> impl Iterator<Item = &Hold> {
@@ -38,10 +38,15 @@ fn is_late(hold: &Hold, seen: &Observation, archive: &ArchiveReport) -> bool {
     match &hold.backup {
         Some(name) => {
             let is_recorded = archive.backups.iter().any(|record| record.name == *name);
-            !is_recorded && seen.backups.iter().all(|backup| backup.metadata.name != hold.backup)
+            !is_recorded && backup_of(hold, seen).is_none()
         }
         None => hold.time.as_ref().is_some_and(|time| millis(time) < archive.floor_millis),
     }
+}
+
+/// The KVBackup that a hold names, unless it is of another archive.
+fn backup_of<'a>(hold: &Hold, seen: &'a Observation) -> Option<&'a KVBackup> {
+    seen.backups.iter().find(|backup| backup.metadata.name == hold.backup && !is_elsewhere(backup, seen))
 }
 
 fn is_earlier(hold: &Hold, life: &Life) -> bool {
@@ -73,7 +78,7 @@ pub(in crate::decide) fn question(seen: &Observation, life: &Life) -> Option<Que
 fn question_of(hold: &Hold, seen: &Observation) -> Option<Question> {
     let incarnation = hold.incarnation.as_ref()?.parse().ok()?;
     // The bucket may have no record of an old backup.
-    let backup = seen.backups.iter().find(|backup| backup.metadata.name == hold.backup).and_then(|backup| backup.status.as_ref());
+    let backup = backup_of(hold, seen).and_then(|backup| backup.status.as_ref());
     let contents = backup.filter(|status| status.incarnation == hold.incarnation).and_then(origin::backup_contents);
     let moment = match (&hold.backup, contents) {
         (Some(_), Some((until_millis, checkpoints))) => Moment::Backup { checkpoints, until_millis },

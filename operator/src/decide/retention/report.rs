@@ -2,7 +2,10 @@
 //!
 //! No sentence contains the current time, since every change of the status starts a pass.
 
-use super::{NEEDED_AFTERWARDS_MILLIS, began, holds, is_reading, millis, needed_since, path_holder, readers, retention_millis, unrecorded};
+use super::{
+    NEEDED_AFTERWARDS_MILLIS, began, earlier, holds, is_elsewhere, is_reading, millis, needed_since, path_holder, readers,
+    retention_millis, unrecorded,
+};
 use crate::{life::Life, observation::Observation, state::OperatorState, tables};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -25,7 +28,7 @@ pub(in crate::decide) fn cleanup_status(seen: &Observation, state: &OperatorStat
     let state_of = |hold: &Hold| holds::state(hold, seen, &life, archive);
     let mut held_by = Vec::new();
     if let Some(retention_millis) = retention_millis(seen) {
-        held_by.extend(holds::in_force(seen).map(|hold| of_hold(hold, state_of(hold))));
+        held_by.extend(holds::in_force(seen).map(|hold| of_hold(hold, state_of(hold), seen)));
         match archive {
             _ if state.plan.adding => held_by.push("the archive is being added, and waits for its first checkpoints".to_owned()),
             None => held_by.push("no node reports that it leads the first shard and owns the archive's path".to_owned()),
@@ -33,6 +36,8 @@ pub(in crate::decide) fn cleanup_status(seen: &Observation, state: &OperatorStat
         }
     }
     held_by.extend(obstacles(seen, archive));
+    held_by.extend(archive.map(|archive| earlier_backups(seen, archive)).unwrap_or_default());
+    held_by.extend(earlier::missing_setting(seen).map(|what| format!("spec.archive.trimEarlierIncarnations has no effect without {what}")));
     let before = seen.cluster.status.as_ref().and_then(|status| status.cleanup.as_ref()?.held_since.clone());
     let held_since = (!held_by.is_empty()).then(|| before.unwrap_or(Time(seen.now)));
     let holds = holds::declared(seen).map(|hold| HoldStatus { name: hold.name.clone(), state: state_of(hold) }).collect();
@@ -48,6 +53,16 @@ fn obstacles(seen: &Observation, archive: Option<&ArchiveReport>) -> Vec<String>
     }
     let before = seen.cluster.status.as_ref().and_then(|status| status.cleanup.as_ref()).filter(|_| retention_millis(seen).is_some());
     before.into_iter().flat_map(|cleanup| &cleanup.held_by).filter(|text| text.starts_with(FOUND)).cloned().collect()
+}
+
+/// Names the KVBackups of the incarnations that the cleanup has left alone. Nodes know only the incarnations.
+fn earlier_backups(seen: &Observation, archive: &ArchiveReport) -> Vec<String> {
+    let sentences = earlier::unrecorded(seen, archive).into_iter().filter_map(|backup| {
+        let (name, id) = (backup.name_any(), backup.status.as_ref()?.incarnation.as_deref()?);
+        let is_spared = archive.obstacles.as_ref()?.iter().any(|text| text.contains(id));
+        is_spared.then(|| format!("KVBackup {name} keeps all of incarnation {id}: delete it once you do not need it"))
+    });
+    first_few(sentences.collect(), "KVBackups")
 }
 
 /// Adds what keeps the floor from following the retention.
@@ -79,8 +94,13 @@ fn first_few(mut sentences: Vec<String>, kind: &str) -> Vec<String> {
     sentences
 }
 
-fn of_hold(hold: &Hold, state: HoldState) -> String {
+fn of_hold(hold: &Hold, state: HoldState, seen: &Observation) -> String {
+    let is_abandoned = seen.backups.iter().any(|backup| backup.metadata.name == hold.backup && is_elsewhere(backup, seen));
     let remark = match state {
+        HoldState::TooLate if is_abandoned => {
+            ", but its backup is in another archive, which this cluster does not clean up: remove the hold"
+        }
+        HoldState::TooLate if hold.backup.is_some() => ", but the archive has no such backup: check the name, or restore another one",
         HoldState::TooLate => ", but came too late: the archive no longer keeps its state; if its restore fails, restore a later one",
         _ => ": remove it once its clone is independent",
     };
