@@ -318,7 +318,9 @@ pub fn question(seen: &Observation) -> Option<crate::bucket::Question> {
         Ok(Some(state)) if !begin::is_over(seen, state) => {
             let repair = unfinished::question(seen).or_else(|| total_loss::question(seen, &Life::of(state)));
             let urgent = repair.or_else(|| archive::question(seen, state)).or_else(|| tables::question(seen));
-            urgent.or_else(|| retention::question(seen, &Life::of(state)))
+            // First, since asking ends at a store that cannot be used, as the old one may be.
+            let remains = archive::abandon::question(seen, &Life::of(state)).filter(|question| !seen.answers.contains_key(question));
+            remains.or(urgent).or_else(|| retention::question(seen, &Life::of(state)))
         }
         Ok(Some(_)) => begin::question(seen),
         Ok(None) => restore_plan::question(seen).or_else(|| unfinished::question(seen)).or_else(|| begin::question(seen)),

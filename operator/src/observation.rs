@@ -210,8 +210,7 @@ impl Observation {
 
     /// The bucket of the archive, where it is declared and known.
     pub fn archive_store(&self) -> Option<&KVObjectStoreSpec> {
-        let archive = self.cluster.spec.archive.as_ref()?;
-        self.stores.get(&archive.object_store_ref.name)?.spec.as_ref()
+        self.stores.get(self.cluster.archive_store_name()?)?.spec.as_ref()
     }
 
     /// The store of `spec.bootstrap.sourceStoreRef`, where it is declared.

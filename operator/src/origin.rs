@@ -54,6 +54,11 @@ pub struct Chosen {
 
 /// The folder of a cluster in its bucket.
 pub fn path(cluster: &KVCluster) -> String {
+    cluster.archive_location().map_or_else(|| declared_path(cluster), |location| location.path.clone())
+}
+
+/// The folder that the spec names, which may be waiting for `spec.archive.abandon`.
+pub(crate) fn declared_path(cluster: &KVCluster) -> String {
     let names = Names::of(cluster);
     let declared = cluster.spec.archive.as_ref().and_then(|archive| archive.path.clone());
     declared.unwrap_or_else(|| format!("{}/{}", names.namespace, names.cluster))
@@ -61,13 +66,13 @@ pub fn path(cluster: &KVCluster) -> String {
 
 /// The question for the first document of an incarnation below the cluster's own path; none without an archive.
 pub fn document_question(seen: &Observation, incarnation: IncarnationId) -> Option<Question> {
-    let store = seen.cluster.spec.archive.as_ref()?.object_store_ref.name.clone();
+    let store = seen.cluster.archive_store_name()?.clone();
     Some(Question { store, path: path(&seen.cluster), ask: Ask::Document { incarnation } })
 }
 
 /// Everything a cluster may begin from, in the order it counts. Here and below, `kept` are the shards of its own path that need no restore.
 pub fn sources(seen: &Observation, kept: &BTreeSet<ShardId>) -> Result<Vec<Source>, Trouble> {
-    let Some(archive) = &seen.cluster.spec.archive else {
+    let Some(store) = seen.cluster.archive_store_name() else {
         return match &seen.restore {
             None => Ok(Vec::new()),
             // What nodes fetch, they fetch with the credentials of their archive.
@@ -76,11 +81,7 @@ pub fn sources(seen: &Observation, kept: &BTreeSet<ShardId>) -> Result<Vec<Sourc
     };
     let moment = if kept.is_empty() { Moment::Latest } else { Moment::LatestExcept(kept.clone()) };
     let own = Source {
-        question: Question {
-            store: archive.object_store_ref.name.clone(),
-            path: path(&seen.cluster),
-            ask: Ask::Plan { moment, incarnation: None },
-        },
+        question: Question { store: store.clone(), path: path(&seen.cluster), ask: Ask::Plan { moment, incarnation: None } },
         is_own: true,
         restore: None,
         beyond_end: BeyondEnd::Fail,
@@ -108,7 +109,7 @@ fn asked(seen: &Observation, fact: &RestoreFact) -> Result<Option<Source>, Troub
         }
     }
     let source = source(fact)?;
-    let own_store = seen.cluster.spec.archive.as_ref().map(|archive| &archive.object_store_ref.name);
+    let own_store = seen.cluster.archive_store_name();
     let place = |store: &String| {
         let spec = seen.stores.get(store).and_then(|fact| fact.spec.as_ref());
         spec.map(crate::bucket::place)

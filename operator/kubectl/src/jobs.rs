@@ -34,7 +34,10 @@ pub async fn plan(kubectl: &Kubectl, plan: &Plan) -> Result<RestorePlan> {
             let cluster = kubectl.cluster(&plan.target).await?;
             let Archive { object_store_ref, path, .. } = archive(&cluster)?;
             let path = path.clone().unwrap_or_else(|| format!("{}/{}", namespace(&cluster), name(&cluster)));
-            json!({"objectStoreRef": object_store_ref, "path": path})
+            match cluster.status.as_ref().and_then(|status| status.archive.as_ref()?.location.as_ref()) {
+                Some(location) => json!({"objectStoreRef": {"name": location.object_store}, "path": location.path}),
+                None => json!({"objectStoreRef": object_store_ref, "path": path}),
+            }
         }
     };
     let target = match (&plan.time, &plan.backup) {

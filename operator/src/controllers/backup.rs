@@ -176,12 +176,12 @@ fn go_on(
     status: &mut KVBackupStatus,
     orders: &mut Vec<Act>,
 ) -> Result<u64, Held> {
-    let Some(archive) = &seen.cluster.spec.archive else {
+    let Some(store) = seen.cluster.archive_store_name() else {
         let message = "the cluster has no spec.archive, which a backup needs: add it, and create another KVBackup";
         return Err(Held::Fails(ErrorClass::ReferenceMissing, message.to_owned()));
     };
     let of_cluster = seen.cluster.status.clone().unwrap_or_default();
-    if of_cluster.adding_archive.is_some() {
+    if of_cluster.adding_archive.is_some() || seen.cluster.is_leaving_archive() {
         return Err(Held::Works("waiting until the archive that was added to the cluster is complete".to_owned()));
     }
     let state = seen.state().filter(|state| state.epoch_holder == seen.identity);
@@ -212,7 +212,7 @@ fn go_on(
         orders.extend(record_backup(seen, name.to_owned(), status));
         return Err(uploading(seen, &life, RECORDING));
     }
-    status.object_store = Some(archive.object_store_ref.name.clone());
+    status.object_store = Some(store.clone());
     status.path = Some(origin::path(&seen.cluster));
     let Some(started) = status.started_at.clone() else {
         // The moment is persisted before the first order, so that every pass orders the same.

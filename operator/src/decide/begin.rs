@@ -171,6 +171,11 @@ pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
             }
             persist(seen, decision, cluster, incarnation, PersistedPlan::default());
         }
+        Bootstrap::Initialise if seen.cluster.is_leaving_archive() => {
+            let message = "the volumes were lost before the new archive began: to restore the old one, note status.archive.location, \
+                           delete the KVCluster, and apply it with that store and path";
+            status::problem(seen, status, ErrorClass::NothingToRestore, message.to_owned(), false);
+        }
         Bootstrap::Initialise if has_served(seen) || status.adding_archive.is_some_and(|phase| phase != AddingArchive::Possible) => {
             status.phase = ClusterPhase::Refused;
             status::problem(seen, status, ErrorClass::NothingToRestore, ALL_LOST.to_owned(), false);

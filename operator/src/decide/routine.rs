@@ -41,7 +41,10 @@ fn is_repeated(seen: &Observation, act: &Act) -> bool {
 pub fn is_news(seen: &Observation, status: &KVClusterStatus) -> bool {
     let Some(old) = &seen.cluster.status else { return true };
     let is_steady = old.mirror.as_ref().zip(status.mirror.as_ref()).is_some_and(|(written, now)| !super::mirror::has_moved(written, now));
-    let status = &KVClusterStatus { mirror: if is_steady { &old.mirror } else { &status.mirror }.clone(), ..status.clone() };
+    // The id and the location can wait for the next write. An older CRD drops them, so they would be news in every pass.
+    let next_location = |of: &KVClusterStatus| of.archive.as_ref().and_then(|archive| archive.next_location.clone());
+    let archive = if next_location(old) == next_location(status) { old.archive.clone() } else { status.archive.clone() };
+    let status = &KVClusterStatus { archive, mirror: if is_steady { &old.mirror } else { &status.mirror }.clone(), ..status.clone() };
     let (Some(written), Some(now)) = (&old.recovery, &status.recovery) else { return old != status };
     KVClusterStatus { recovery: Some(written.clone()), ..status.clone() } != *old || has_moved(seen, written, now)
 }

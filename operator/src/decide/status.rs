@@ -43,6 +43,7 @@ pub(super) fn begin(seen: &Observation) -> KVClusterStatus {
         phase: old.phase,
         volume_size: volumes::size(seen),
         tiering: super::archive::abandon::known_cold_values(seen, tiering(seen)),
+        archive: super::archive::location::archive_status(seen),
         cleanup: super::retention::last_cleanup(seen),
         members: members(seen),
         nodes: i32::try_from(seen.pods.len()).unwrap_or(i32::MAX),

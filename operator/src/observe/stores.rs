@@ -23,11 +23,12 @@ pub(super) async fn of_cluster(
     cluster: &KVCluster,
     restore: Option<&RestoreFact>,
 ) -> Result<Stores, Error> {
-    let archive = cluster.spec.archive.as_ref().map(|archive| archive.object_store_ref.name.clone());
+    let archive = cluster.archive_store_name().cloned();
+    let declared = cluster.spec.archive.as_ref().map(|archive| archive.object_store_ref.name.clone());
     let source = restore.and_then(|fact| fact.found.as_ref()).map(|restore| restore.spec.source.object_store_ref.name.clone());
     let second = cluster.spec.bootstrap.source_store_ref.as_ref().map(|store| store.name.clone());
     let (mut facts, mut all) = Stores::default();
-    for name in [archive.clone(), source, second.clone()].into_iter().flatten().collect::<BTreeSet<String>>() {
+    for name in [archive.clone(), declared, source, second.clone()].into_iter().flatten().collect::<BTreeSet<String>>() {
         let (fact, access) = store(context, reader, &name).await?;
         all.extend(access.map(|access| (name.clone(), access)));
         facts.insert(name, fact);

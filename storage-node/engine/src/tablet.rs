@@ -239,7 +239,8 @@ pub trait TabletStore: Send + Sync {
     fn adopt(&self, shard: ShardId, generation: u64, tablet: &Arc<dyn Tablet>) -> Result<Arc<dyn Tablet>, EngineError>;
 
     /// Makes a tablet of files that were fetched: paths, and the names under which the tablet knows them. What was left of an unfinished attempt
-    /// is removed. The files that `absent` names are supplied later. Waits for the disk.
+    /// is removed. The files that `absent` names are supplied later. A large tablet begins with [deferred](Tablet::defer_compactions)
+    /// compactions. Waits for the disk.
     fn build(
         &self,
         shard: ShardId,

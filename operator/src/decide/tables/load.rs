@@ -74,7 +74,7 @@ pub(super) fn overtaken_by_restore(seen: &Observation) -> Vec<TableStatus> {
 }
 
 fn question_of(seen: &Observation, request: &KVLoad) -> Option<Question> {
-    let store = seen.cluster.spec.archive.as_ref()?.object_store_ref.name.clone();
+    let store = seen.cluster.archive_store_name()?.clone();
     Some(Question { store, path: request.spec.path.clone(), ask: Ask::Plan { moment: Moment::Latest, incarnation: None } })
 }
 

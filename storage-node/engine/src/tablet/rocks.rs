@@ -20,7 +20,7 @@ use std::{
     ffi::CStr,
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, atomic::AtomicBool},
 };
 use strata_archive::format::documents::AttachmentDocument;
 use strata_base::ShardId;
@@ -44,6 +44,7 @@ mod remains;
 mod scrub;
 mod sorted;
 
+use compaction::deferral;
 use damage::Damage;
 use large_rows::{LargeRows, Turn};
 use memory::SharedMemory;
@@ -134,7 +135,14 @@ impl RocksTabletStore {
     }
 
     fn open_files(&self, path: &Path, is_temporary: bool) -> Result<Arc<RocksTablet>, EngineError> {
+        self.open_with(path, is_temporary, false)
+    }
+
+    fn open_with(&self, path: &Path, is_temporary: bool, defers_compactions: bool) -> Result<Arc<RocksTablet>, EngineError> {
         let (attachment, mut options) = (attached::load(path)?, self.options.clone());
+        if defers_compactions {
+            deferral::defer_from_start(&mut options);
+        }
         if attachment.is_some() {
             attached::tolerate_absence(&mut options);
         }
@@ -150,7 +158,7 @@ impl RocksTabletStore {
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
         let mut tablet = RocksTablet::new(db, write_options, path, is_temporary, attachment);
-        tablet.damage = damage;
+        (tablet.damage, tablet.defers_compactions) = (damage, defers_compactions.into());
         tablet.large_rows = LargeRows::load(&tablet, self.memory.read_gate.clone());
         tablet.memtables = Some(self.memory.memtables.clone());
         let tablet = Arc::new(tablet);
@@ -210,7 +218,7 @@ impl TabletStore for RocksTabletStore {
         sync_folder(&path)?;
         path.parent().map_or(Ok(()), sync_folder)?;
         sync_folder(&self.folder)?;
-        self.open_at(&path, false)
+        Ok(self.open_with(&path, false, absent.is_none() && deferral::is_worth_it(files))?)
     }
 
     fn peek(&self, checkpoint: &Path, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
@@ -299,6 +307,7 @@ struct RocksTablet {
     blob_collection: Mutex<blob_garbage::Collection>,
     space: reclaim::SpaceState,
     rewrites_deferred: RewritesDeferred,
+    defers_compactions: AtomicBool,
     damage: Arc<Damage>,
     large_rows: LargeRows,
 }
@@ -333,6 +342,7 @@ impl RocksTablet {
             blob_collection: Mutex::default(),
             space: reclaim::SpaceState::new(),
             rewrites_deferred: RewritesDeferred::default(),
+            defers_compactions: AtomicBool::new(false),
             damage: Arc::default(),
             large_rows: LargeRows::default(),
         }
@@ -511,10 +521,7 @@ impl Tablet for RocksTablet {
     }
 
     fn defer_compactions(&self, is_deferred: bool) -> Result<(), EngineError> {
-        // RocksDB's default is 4, and it slows writers down at 20.
-        let options = [("level0_file_num_compaction_trigger", if is_deferred { "12" } else { "4" })];
-        let set = |family| self.db.set_options_cf(self.family(family), &options);
-        TabletFamily::ALL.into_iter().try_for_each(set).map_err(EngineError::failed("cannot configure a tablet"))
+        self.set_deferral(is_deferred)
     }
 
     fn is_stalled(&self) -> bool {

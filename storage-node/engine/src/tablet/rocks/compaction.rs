@@ -5,6 +5,8 @@
 //! - **Files with a whole Bloom filter.** Older releases, and their bulk loads, wrote one filter for each file, of up to several megabytes. A lookup
 //!   that misses it in the block cache reads all of it. Such files are rewritten with partitioned filters, one at a time.
 
+pub(super) mod deferral;
+
 use super::{RocksTablet, RocksTabletStore, options::BOTTOM_LEVEL};
 use crate::{
     EngineError,

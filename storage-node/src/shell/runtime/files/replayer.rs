@@ -62,7 +62,6 @@ impl Replayer {
             reserved.resize(bytes as usize);
             applied = replay(tablet, applied, batch)?;
             let total_bytes = self.count_write(shard, tablet, bytes).map_err(ReplayError::DiskFailed)?;
-            // Each compaction of a few small files would rewrite the whole level below them.
             if total_bytes >= LONG_REPLAY_BYTES && total_bytes - bytes < LONG_REPLAY_BYTES {
                 defer_compactions(tablet.as_ref(), true).map_err(ReplayError::DiskFailed)?;
             }
@@ -72,18 +71,17 @@ impl Replayer {
 
     /// Does [`seal`], and lets the tablet compact as usual.
     pub(super) fn seal(&self, shard: ShardId, tablet: &Arc<dyn Tablet>) -> Result<(), String> {
-        if self.release(shard) >= LONG_REPLAY_BYTES {
-            defer_compactions(tablet.as_ref(), false)?;
-        }
+        self.release(shard);
+        defer_compactions(tablet.as_ref(), false)?;
         seal(tablet)
     }
 
-    /// Lets go of a shard's tablet, which is about to be sealed or replaced. Returns the bytes that it has replayed.
-    pub(super) fn release(&self, shard: ShardId) -> u64 {
+    /// Lets go of a shard's tablet, which is about to be sealed or replaced.
+    pub(super) fn release(&self, shard: ShardId) {
         let mut rounds = self.rounds.lock().unwrap_or_else(PoisonError::into_inner);
         rounds.written.remove(&shard);
         rounds.await_flushes();
-        rounds.replayed_bytes.remove(&shard).unwrap_or(0)
+        rounds.replayed_bytes.remove(&shard);
     }
 
     /// Waits while flushes are behind. Returns the bytes that the shard has replayed.

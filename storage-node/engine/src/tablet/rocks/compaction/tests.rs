@@ -157,3 +157,32 @@ fn a_few_deletions_rewrite_nothing() {
     compact_tombstones(&store);
     assert_eq!(names(), before);
 }
+
+#[test]
+fn a_restored_tablet_compacts_only_once_its_replay_has_ended() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let [source, target] = ["source", "target"].map(|name| RocksTabletStore::new(&folder.path().join(name), SETTINGS).expect("a store"));
+    let busy = source.create(SHARD, 1).expect("a tablet");
+    busy.defer_compactions(true).expect("it defers");
+    (0..6).for_each(|file| put(busy.as_ref(), file * 50_000..(file + 1) * 50_000));
+    let checkpoint = folder.path().join("checkpoint");
+    busy.checkpoint(&checkpoint).expect("a checkpoint");
+    let entries = std::fs::read_dir(&checkpoint).expect("it exists").flatten();
+    let files = Vec::from_iter(entries.map(|entry| (entry.path(), entry.file_name().to_string_lossy().into_owned())));
+
+    let restored = target.build(SHARD, 1, &files, None).expect("it opens");
+    let level_zero_files = || {
+        let tablet = only_tablet(&target);
+        tablet.db.wait_for_compact(&WaitForCompactOptions::default()).expect("compactions end");
+        tablet
+            .db
+            .live_files()
+            .expect("its files")
+            .iter()
+            .filter(|file| file.level == 0 && file.column_family_name == TabletFamily::Meta.name())
+            .count()
+    };
+    assert_eq!(level_zero_files(), 6);
+    restored.defer_compactions(false).expect("it compacts");
+    assert_eq!(level_zero_files(), 0);
+}
