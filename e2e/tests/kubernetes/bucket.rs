@@ -1,7 +1,7 @@
 //! The bucket: what it brings back, whom it lets in, and whose it is.
 
 use crate::{rollout::ROLLOUT_DEADLINE, world::World};
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::{api::apps::v1::StatefulSet, jiff::Timestamp};
 use redis::{Cmd, Value};
 use std::{sync::Arc, time::Duration};
 use strata_crds::{AddingArchive, ClusterPhase, Condition, ErrorClass, JobPhase, KVBackup, KVClusterStatus, KVRestore};
@@ -118,8 +118,15 @@ pub async fn a_new_archive_begins_under_load_and_is_restored(world: &mut World) 
     let (writer, _) = writer::start(&cluster).await?;
     until_archived(&cluster, Timestamp::now()).await?;
 
-    let (id, declared) = (cluster.status().await?.incarnation.unwrap_or_default(), Timestamp::now());
-    let moved = manifest("anew", &archived(&format!("    path: anew/{id}\n    abandon: \"{id}\"\n")));
+    let has_location = |status: &KVClusterStatus| match &status.archive {
+        Some(archive) if archive.location.is_some() => Ok(()),
+        other => Err(format!("status.archive is {other:?}")),
+    };
+    let id = cluster.until(ARCHIVE_DEADLINE, "shows where its archive is", has_location).await?.archive.unwrap_or_default().id;
+    let abandoning = |named: &str| manifest("anew", &archived(&format!("    path: anew/{id}\n    abandon: \"{named}\"\n")));
+    check_mistyped_id(world, &cluster, &abandoning("mistyped"), &id).await?;
+
+    let (moved, declared) = (abandoning(&id), Timestamp::now());
     world.kube.apply(&moved).await?;
     let is_complete = |status: &KVClusterStatus| match (status.adding_archive, status.recovery.as_ref().and_then(|of| of.earliest.as_ref()))
     {
@@ -137,6 +144,35 @@ pub async fn a_new_archive_begins_under_load_and_is_restored(world: &mut World) 
     let (found, words) = comparison::run(&cluster, &Model::new(), &acks, &known).await?;
     Failure::unless(found.keys == acks.len(), || words)?;
     world.remove(&cluster).await
+}
+
+/// Applies a new path with a wrong id. The status must name the right one, and nodes must keep their archive.
+async fn check_mistyped_id(world: &World, cluster: &Cluster, mistyped: &str, id: &str) -> Result<(), Failure> {
+    let before = set_generations(world).await?;
+    world.kube.apply(mistyped).await?;
+    let is_named = |status: &KVClusterStatus| {
+        let found = status.problems.iter().any(|problem| problem.class == ErrorClass::ReferenceMissing && problem.message.contains(id));
+        if found { Ok(()) } else { Err(format!("its problems are {:?}", status.problems)) }
+    };
+    cluster.until(TROUBLE_DEADLINE, "names the right id", is_named).await?;
+
+    let mut client = RedisClient::new(Door::Plain, Arc::new(cluster.endpoints().await?), 0);
+    wait::until(ARCHIVE_DEADLINE, "a write is archived", async || {
+        client.ask(redis::cmd("SET").arg("probe").arg("x")).await?;
+        // The restored cluster must hold only the writer's keys.
+        client.ask(redis::cmd("DEL").arg("probe")).await?;
+        let reply = client.ask(redis::cmd("WAITARCHIVED").arg(5_000)).await?;
+        if reply == Value::Int(1) { Ok(()) } else { Err(format!("WAITARCHIVED returns {reply:?}")) }
+    })
+    .await?;
+    let after = set_generations(world).await?;
+    Failure::unless(!before.is_empty() && after == before, || format!("the StatefulSets went from generations {before:?} to {after:?}"))
+}
+
+/// A generation also shows a template that was changed and put back.
+async fn set_generations(world: &World) -> Result<Vec<Option<i64>>, Failure> {
+    let sets: Vec<StatefulSet> = world.kube.list("strata.dev/cluster=anew").await?;
+    Ok(sets.iter().map(|set| set.metadata.generation).collect())
 }
 
 pub async fn a_second_cluster_goes_back_before_a_flushall(world: &mut World) -> Result<(), Failure> {

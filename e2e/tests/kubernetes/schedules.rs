@@ -51,6 +51,12 @@ pub async fn a_rehearsal_passes_and_then_names_a_damaged_object(world: &mut Worl
     world.object_store().await?;
     let cluster = world.declare("rehearsed", &archived("    path: rehearsed/archive\n")).await?;
     world.fill(&cluster, (0..20).map(|number| format!("key:{number}"))).await?;
+    // The pod of this Job never starts, so the rehearsal passes only if the corrected schedule replaces the Job.
+    world.kube.apply(&REHEARSED.replace("64Mi", "64Mi, scratchClassName: mistyped")).await?;
+    let look = |schedule: &KVScheduledBackup| {
+        schedule.status.clone().and_then(|status| status.rehearsal?.job).ok_or_else(|| format!("{:?}", schedule.status))
+    };
+    world.kube.until("rehearsed", Duration::from_secs(180), "the rehearsal has a Job", look).await?;
     let sound = rehearse(world).await?;
     Failure::unless(sound.reason == "Passed" && sound.message.contains("restored 20 keys"), || format!("{sound:?}"))?;
 
