@@ -659,6 +659,10 @@ pub const API_CALL_MILLIS_MAX: u64 = COMMAND_DEADLINE_MILLIS + 1_000;
 /// No further absent file is begun while files of this size together are on their way, in bytes. Counted apart for files that reads want, and others.
 pub const BACKFILL_BYTES: u64 = 80 << 20;
 
+/// The least that timeouts leave of [`BACKFILL_BYTES`], in bytes. With both kinds of files and the requests of dropped transfers, up to eight times
+/// as much is in flight, which 500 kB/s carry within a deadline. A part is half of it, and so too large to be hedged.
+pub const BACKFILL_WINDOW_BYTES_MIN: u64 = 3 * HEDGED_BYTES_MAX;
+
 /// Absent files on their way at once, counted likewise: the archive needs some of [`OBJECT_REQUESTS_MAX`], too.
 pub const BACKFILL_FILES_MAX: usize = 12;
 

@@ -8,6 +8,7 @@
 //!
 //! - The tablets know what is absent, also after a restart: backfill needs no order and keeps nothing on disk.
 //! - A file that is missing or damaged holds up no other. It is reported, and tried again less and less often.
+//! - Transfers share a link. Each that is given up for a timeout halves the bytes that later ones keep in flight.
 //! - Checkpoints, snapshots, digests and walks of a replica wait until it has all its files.
 
 use super::{
@@ -27,7 +28,10 @@ use crate::{
 };
 use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 use strata_archive::{
-    format::{documents::FileDocument, layout::ObjectId},
+    format::{
+        documents::{FileDocument, ParentReference},
+        layout::ObjectId,
+    },
     restore::fetch::{Fetch, FetchEffect, FetchEvent},
     store::{ErrorClass, ObjectError},
 };
@@ -47,6 +51,8 @@ pub(crate) struct Backfill {
     background_from_ms: Option<u64>,
     /// Wanted files are taken from the shards in turn.
     last_shard: Option<ShardId>,
+    /// Bounds the share of memory after a timeout. The window of a fetch knows of no other fetch, and ends with it.
+    window_bytes: Option<u64>,
 }
 
 struct Transfer {
@@ -69,13 +75,26 @@ impl Backfill {
         self.transfers.values().map(|transfer| transfer.fetch.memory_bytes()).sum()
     }
 
+    fn budget_bytes(&self, share_bytes: u64) -> u64 {
+        self.window_bytes.unwrap_or(u64::MAX).min(share_bytes)
+    }
+
+    fn under_way(&self, is_wanted: bool) -> impl Iterator<Item = &Transfer> {
+        self.transfers.values().filter(move |transfer| transfer.is_wanted == is_wanted)
+    }
+
+    fn has_room(&self, is_wanted: bool, share_bytes: u64) -> bool {
+        let bytes: u64 = self.under_way(is_wanted).map(|transfer| transfer.file.size).sum();
+        self.under_way(is_wanted).count() < limits::BACKFILL_FILES_MAX && bytes < limits::BACKFILL_BYTES.min(self.budget_bytes(share_bytes))
+    }
+
+    fn new_fetch(&self, source: &ParentReference, file: &FileDocument, part_bytes: u64, share_bytes: u64) -> Fetch {
+        let budget_bytes = self.budget_bytes(share_bytes);
+        Fetch::of_file(source, file, part_bytes.min(budget_bytes / 2)).within(budget_bytes)
+    }
+
     /// The file to begin now, and whether a read wants it. Wanted files have a budget of their own, and no other begins while one is on its way.
     fn next<'a>(&self, attached: &[(ShardId, &'a Attachment)], share_bytes: u64, now_ms: u64) -> Option<(ShardId, &'a FileDocument, bool)> {
-        let under_way = |is_wanted| self.transfers.values().filter(move |transfer| transfer.is_wanted == is_wanted);
-        let has_room = |is_wanted| {
-            under_way(is_wanted).count() < limits::BACKFILL_FILES_MAX
-                && under_way(is_wanted).map(|transfer| transfer.file.size).sum::<u64>() < limits::BACKFILL_BYTES.min(share_bytes)
-        };
         let is_due = |shard: ShardId, file: &FileDocument| {
             self.transfers.values().all(|transfer| (transfer.shard, transfer.file.object) != (shard, file.object))
                 && self.failures.get(&(shard, file.object)).is_none_or(|failure| failure.retry_ms <= now_ms)
@@ -84,15 +103,22 @@ impl Backfill {
         let mut in_turn = others.iter().chain(served);
         let wanted = in_turn.find_map(|(shard, lacks)| Some((*shard, lacks.next_wanted(|file| is_due(*shard, file))?, true)));
         if wanted.is_some() {
-            return wanted.filter(|_| has_room(true));
+            return wanted.filter(|_| self.has_room(true, share_bytes));
         }
         // A wanted file that the store keeps refusing must not stop all others.
-        let is_awaited = under_way(true).any(|transfer| transfer.fetch.problem().is_none());
-        if is_awaited || !has_room(false) || self.background_from_ms.is_none_or(|from_ms| now_ms < from_ms) {
+        let is_awaited = self.under_way(true).any(|transfer| transfer.fetch.problem().is_none());
+        if is_awaited || !self.has_room(false, share_bytes) || self.background_from_ms.is_none_or(|from_ms| now_ms < from_ms) {
             return None;
         }
         // Shard by shard, since each compacts and checkpoints again when it is complete.
         attached.iter().find_map(|(shard, lacks)| Some((*shard, lacks.next_absent(|file| is_due(*shard, file))?, false)))
+    }
+
+    fn finish(&mut self, attempt: u64) {
+        let Some(Transfer { shard, file, .. }) = self.transfers.remove(&attempt) else { return };
+        self.failures.remove(&(shard, file.object));
+        // Slowly, since a window that is too large loses all its transfers.
+        self.window_bytes = self.window_bytes.map(|bytes| bytes.saturating_add(file.size / 8));
     }
 
     fn fail(&mut self, attempt: u64, error: ObjectError, now_ms: u64) {
@@ -103,7 +129,7 @@ impl Backfill {
     }
 
     /// Gives up the transfers that the store keeps refusing, since they take the room of others.
-    fn fail_stuck(&mut self, now_ms: u64) {
+    fn fail_stuck(&mut self, share_bytes: u64, now_ms: u64) {
         let mut stuck = Vec::new();
         for (attempt, transfer) in &mut self.transfers {
             match transfer.fetch.problem() {
@@ -112,7 +138,13 @@ impl Backfill {
                 Some(_) => {}
             }
         }
-        stuck.into_iter().for_each(|(attempt, error)| self.fail(attempt, error, now_ms));
+        for (attempt, error) in stuck {
+            if error.class == ErrorClass::Timeout {
+                self.window_bytes =
+                    Some((self.budget_bytes(share_bytes).min(limits::BACKFILL_BYTES) / 2).max(limits::BACKFILL_WINDOW_BYTES_MIN));
+            }
+            self.fail(attempt, error, now_ms);
+        }
     }
 
     fn problem(&self, shard: ShardId) -> Option<&ObjectError> {
@@ -133,13 +165,12 @@ impl Archiver {
         // A replica may have been removed, or replaced by a snapshot.
         self.backfill.transfers.retain(|_, transfer| attachment_of(transfer.shard).is_some());
         self.backfill.failures.retain(|(shard, _), _| attachment_of(*shard).is_some());
-        self.backfill.fail_stuck(now_ms);
+        let share_bytes = self.shares.backfill_bytes;
+        self.backfill.fail_stuck(share_bytes, now_ms);
         // A leader that empty members have elected commits nothing before they have its snapshot, so the restore would never be published.
         let may_owe_snapshot = cx.shards.statuses().any(|replica| replica.lacks_files && replica.is_leader && !replica.is_serving());
         let from_ms = self.backfill.background_from_ms.unwrap_or(now_ms + limits::BACKFILL_DELAY_MILLIS);
         self.backfill.background_from_ms = (cx.node.identity.is_published || may_owe_snapshot).then_some(from_ms);
-        let share_bytes = self.shares.backfill_bytes;
-        let part_bytes = self.settings.part_bytes.min(share_bytes / 2);
         while has_space
             && let Some((shard, file, is_wanted)) = self.backfill.next(&attached, share_bytes, now_ms)
             && let Some(attachment) = attachment_of(shard)
@@ -147,7 +178,7 @@ impl Archiver {
             // A node reads one store only, whose endpoint may have changed since the restore.
             let mut source = attachment.source().clone();
             source.place.store.clone_from(&self.settings.place.store);
-            let (attempt, fetch) = (self.next_attempt(), Fetch::of_file(&source, file, part_bytes).within(share_bytes));
+            let (attempt, fetch) = (self.next_attempt(), self.backfill.new_fetch(&source, file, self.settings.part_bytes, share_bytes));
             self.backfill.transfers.insert(attempt, Transfer { shard, file: file.clone(), is_wanted, fetch, sound_ms: now_ms });
             self.backfill.last_shard = Some(shard);
         }
@@ -180,13 +211,12 @@ impl Archiver {
     /// The part at `offset` is written; without an offset, the file is in its place.
     pub(super) fn on_supplied<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, offset: Option<u64>, result: Result<(), String>) {
         let backfill = &mut self.backfill;
-        let Some((shard, object)) = backfill.transfers.get(&attempt).map(|transfer| (transfer.shard, transfer.file.object)) else { return };
+        let Some(object) = backfill.transfers.get(&attempt).map(|transfer| transfer.file.object) else { return };
         match (result, offset) {
             (Err(message), _) => backfill.fail(attempt, ObjectError::new(ErrorClass::Internal, message), cx.env.now.monotonic_ms),
             (Ok(()), Some(offset)) => self.step_backfill(cx, attempt, FetchEvent::Written { object, offset }),
             (Ok(()), None) => {
-                backfill.transfers.remove(&attempt);
-                backfill.failures.remove(&(shard, object));
+                backfill.finish(attempt);
                 self.run_backfill(cx);
             }
         }
@@ -218,4 +248,94 @@ pub fn required_files(tablet: &Arc<dyn Tablet>) -> Vec<String> {
     let (reader, room) = (TabletReader(tablet.clone()), ReplyRoom::default());
     let _ = evaluate_read(Meter::new(&reader, &room, Metering::Read), &shared::read_call(), (Hlc::ZERO, Facts::default()), None);
     attachment.wanted()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+    use strata_archive::{
+        Call, CallId, Place,
+        format::layout::Layout,
+        limits::PART_BYTES,
+        store::{Range, Request, Response},
+    };
+    use strata_base::IncarnationId;
+
+    const SHARE_BYTES: u64 = 256 << 20;
+
+    /// A request on the link. It stays there when its transfer is given up.
+    struct Get {
+        attempt: u64,
+        id: CallId,
+        length: u64,
+        received_bytes: u64,
+        deadline_ms: u64,
+    }
+
+    /// Steps a transfer beside a disk that takes no time. Returns whether that has completed its file.
+    fn step(backfill: &mut Backfill, link: &mut Vec<Get>, attempt: u64, event: FetchEvent, now_ms: u64) -> bool {
+        let Some(transfer) = backfill.transfers.get_mut(&attempt) else { return false };
+        let mut effects = transfer.fetch.step(now_ms, event);
+        while let Some(effect) = effects.pop() {
+            if let FetchEffect::WriteFile { object, offset, bytes } = effect {
+                if transfer.fetch.progress().done_bytes + bytes.len() as u64 == transfer.file.size {
+                    backfill.finish(attempt);
+                    return true;
+                }
+                effects.extend(transfer.fetch.step(now_ms, FetchEvent::Written { object, offset }));
+            } else if let FetchEffect::Call(Call { id, request: Request::Get { range: Range::From { length, .. }, .. }, .. }) = effect {
+                link.push(Get { attempt, id, length, received_bytes: 0, deadline_ms: now_ms + 30_000 });
+            }
+        }
+        false
+    }
+
+    /// The files that are still absent after an hour at 500 kB/s, if reads want files all the time and others are fetched beside them.
+    fn absent_files(backfill: &mut Backfill, mut absent: usize, size: u64) -> usize {
+        let source = ParentReference { place: Place::default(), path: Layout::new("path").expect("a path"), incarnation: IncarnationId(1) };
+        let file = FileDocument { name: "1.sst".to_owned(), object: ObjectId(1), size, crc32: 0 };
+        let (mut link, mut attempts) = (Vec::<Get>::new(), 0_u64);
+        for now_ms in (0..3_600_000_u64).step_by(1_000) {
+            backfill.fail_stuck(SHARE_BYTES, now_ms);
+            for is_wanted in [false, true] {
+                while backfill.transfers.len() < absent && backfill.has_room(is_wanted, SHARE_BYTES) {
+                    attempts += 1;
+                    let fetch = backfill.new_fetch(&source, &file, PART_BYTES, SHARE_BYTES);
+                    backfill
+                        .transfers
+                        .insert(attempts, Transfer { shard: ShardId(1), file: file.clone(), is_wanted, fetch, sound_ms: now_ms });
+                }
+            }
+            let mut events = Vec::from_iter(backfill.transfers.keys().map(|attempt| (*attempt, FetchEvent::Tick)));
+            let bytes_each = 500_000 / link.len().max(1) as u64;
+            link.iter_mut().for_each(|get| get.received_bytes += bytes_each);
+            for get in link.extract_if(.., |get| get.received_bytes >= get.length || get.deadline_ms <= now_ms) {
+                let answered = if get.received_bytes >= get.length {
+                    Ok(Response::Bytes { bytes: Bytes::from(vec![0_u8; get.length as usize]), size })
+                } else {
+                    Err(ObjectError::new(ErrorClass::Timeout, "no answer within the deadline"))
+                };
+                events.push((get.attempt, FetchEvent::Answered { id: get.id, answered }));
+            }
+            for (attempt, event) in events {
+                absent -= usize::from(step(backfill, &mut link, attempt, event, now_ms));
+            }
+        }
+        absent
+    }
+
+    #[test]
+    fn large_files_arrive_over_a_slow_link() {
+        for (files, size) in [(1, 64 << 20), (3, 32 << 20), (24, 3 << 20)] {
+            assert_eq!(absent_files(&mut Backfill::default(), files, size), 0, "{files} files of {size} bytes");
+        }
+    }
+
+    #[test]
+    fn files_that_meet_their_deadline_keep_the_whole_share() {
+        let mut backfill = Backfill::default();
+        assert_eq!(absent_files(&mut backfill, 48, 300_000), 0);
+        assert_eq!(backfill.budget_bytes(SHARE_BYTES), SHARE_BYTES);
+    }
 }
