@@ -446,6 +446,7 @@ fn tier_settings(config: &Config, sizes: &Sizes, archive: &Archive, read_only: b
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     TierSettings {
         place: Place { store: archive.endpoint.clone(), bucket: archive.bucket.clone() },
+        source_store: config.source.as_ref().map(|source| source.endpoint.clone()),
         layout: Layout::new(archive.path.clone()).expect("the configuration was checked"),
         flush_interval_ms: archive.flush_interval_millis,
         local_log_bound_bytes: archive.local_log_bound_bytes,

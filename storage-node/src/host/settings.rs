@@ -99,6 +99,8 @@ pub struct TierSettings {
     pub place: Place,
     /// The path within.
     pub layout: Layout,
+    /// The endpoint of a second store, from which a clone reads.
+    pub source_store: Option<String>,
     /// How long an entry waits for others before it is archived, in milliseconds.
     pub flush_interval_ms: u64,
     /// How many bytes of unarchived entries the node keeps before `when_full` counts.

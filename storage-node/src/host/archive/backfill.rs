@@ -175,9 +175,8 @@ impl Archiver {
             && let Some((shard, file, is_wanted)) = self.backfill.next(&attached, share_bytes, now_ms)
             && let Some(attachment) = attachment_of(shard)
         {
-            // A node reads one store only, whose endpoint may have changed since the restore.
             let mut source = attachment.source().clone();
-            source.place.store.clone_from(&self.settings.place.store);
+            source.place.store = endpoint_of(&source.place.store, &self.settings.place.store, self.settings.source_store.as_deref());
             let (attempt, fetch) = (self.next_attempt(), self.backfill.new_fetch(&source, file, self.settings.part_bytes, share_bytes));
             self.backfill.transfers.insert(attempt, Transfer { shard, file: file.clone(), is_wanted, fetch, sound_ms: now_ms });
             self.backfill.last_shard = Some(shard);
@@ -248,6 +247,11 @@ pub fn required_files(tablet: &Arc<dyn Tablet>) -> Vec<String> {
     let (reader, room) = (TabletReader(tablet.clone()), ReplyRoom::default());
     let _ = evaluate_read(Meter::new(&reader, &room, Metering::Read), &shared::read_call(), (Hlc::ZERO, Facts::default()), None);
     attachment.wanted()
+}
+
+/// Where the files are that a restore found at `recorded`: in the second store, or in the node's own, which may have moved since.
+fn endpoint_of(recorded: &str, own: &str, second: Option<&str>) -> String {
+    second.filter(|second| second.trim_end_matches('/') == recorded.trim_end_matches('/')).unwrap_or(own).to_owned()
 }
 
 #[cfg(test)]
@@ -323,6 +327,12 @@ mod tests {
             }
         }
         absent
+    }
+
+    #[test]
+    fn a_clone_of_another_store_fetches_from_there() {
+        let endpoints = [Some("http://east/"), Some("http://north"), None].map(|second| endpoint_of("http://east", "http://west", second));
+        assert_eq!(endpoints, ["http://east/", "http://west", "http://west"]);
     }
 
     #[test]

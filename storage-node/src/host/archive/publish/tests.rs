@@ -66,6 +66,7 @@ impl Node {
             when_full: WhenFull::RefuseWrites,
             checkpoint_interval_ms: None,
             checkpoint_log_objects: u64::MAX,
+            source_store: None,
             replay_threads: 1,
             part_bytes: 1 << 20,
             cold_after_ms: None,
