@@ -23,6 +23,13 @@ fn has_values_elsewhere(replica: &ShardReport) -> bool {
     replica.frozen.is_some_and(|frozen| frozen.elsewhere_bytes > 0)
 }
 
+/// Whether files of an attach-first restore are on their way, and none has failed.
+pub(super) fn is_fetching(seen: &Observation, life: &Life) -> bool {
+    let needs = || life::ours(seen, life).flat_map(|(_, report)| &report.shards).filter_map(|replica| replica.needs_source.as_ref());
+    needs().any(|need| matches!(need, SourceNeed::Files { .. }))
+        && !needs().any(|need| matches!(need, SourceNeed::Files { problem: Some(_), .. }))
+}
+
 /// Sets `status.dependsOnSource`, and names files that cannot be fetched.
 pub(super) fn tell(seen: &Observation, state: &OperatorState, status: &mut KVClusterStatus) {
     let life = Life::of(state);

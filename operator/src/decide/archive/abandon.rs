@@ -125,6 +125,10 @@ pub(super) fn check(seen: &Observation, life: &Life) -> Result<(), Held> {
     if !life::ours(seen, life).any(|(_, report)| report.archive.as_ref().is_some_and(|archive| archive.is_published)) {
         return Err(Held::Until("a node reports the archive that is abandoned"));
     }
+    // With another store, nodes may be unable to read the restore's source.
+    if location::kept(seen).is_some() && crate::decide::source::is_fetching(seen, life) {
+        return Err(Held::Until("the files of the restore have been fetched"));
+    }
     check_store(seen)?;
     match seen.answers.get(&question(seen, life).ok_or_else(|| until_restarted(seen, life))?) {
         Some(Inquiry::Found(found)) => check_path(seen, &found.keys),

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use strata_archive::format::layout::{Layout, Name};
 use strata_base::{FeatureLevel, StoreId};
 use strata_crds::{Archive, ErrorClass, Period};
-use strata_node_api::{NodeState, OrderKind};
+use strata_node_api::{NodeState, OrderKind, SourceNeed};
 use strata_operator::{
     bucket::{Ask, Finding, Inquiry},
     controllers::backup,
@@ -114,6 +114,16 @@ fn a_mistyped_or_refused_abandonment_restarts_no_pod() {
         // The problem stays while the path is listed again.
         seen.answers.clear();
         assert_eq!(problems(&seen), [class]);
+    }
+}
+
+#[test]
+fn nodes_keep_their_store_while_the_files_of_a_restore_arrive() {
+    let mut seen = edited();
+    for (need, is_leaving) in [(Some(SourceNeed::Files { absent_bytes: 1, total_bytes: 2, problem: None }), false), (None, true)] {
+        seen.reports.get_mut("orders-a-0").expect("it reports").shards[0].needs_source = need;
+        settle(&mut seen, &[]);
+        assert_eq!(seen.cluster.is_leaving_archive(), is_leaving);
     }
 }
 
