@@ -60,7 +60,7 @@ spec:
                 nullable: true
                 properties:
                   abandon:
-                    description: Gives up the archive with this id, and begins a new one at `path`, which must be empty. Earlier moments and backups cannot be restored from the new archive. `status.problems` names the id, which for a first archive is `status.incarnation`. Needs feature level 8.
+                    description: Gives up the archive with this id, and begins a new one at `path`, which must be empty. Earlier moments and backups cannot be restored from the new archive. The id is in `status.archive.id`. Needs feature level 8.
                     maxLength: 32
                     minLength: 1
                     nullable: true
@@ -3509,6 +3509,47 @@ spec:
                 - Uploading
                 nullable: true
                 type: string
+              archive:
+                description: Id and location of the archive.
+                nullable: true
+                properties:
+                  abandoned:
+                    description: The value that `spec.archive.abandon` had when the archive got this id. It may stay in the manifest.
+                    nullable: true
+                    type: string
+                  id:
+                    default: ''
+                    description: Id of the archive, for `spec.archive.abandon`. It changes with each new archive and each restore.
+                    type: string
+                  location:
+                    description: Where the archive is, once a node has written it. Nodes keep this location until the operator accepts `spec.archive.abandon`.
+                    nullable: true
+                    properties:
+                      objectStore:
+                        description: Name of the KVObjectStore.
+                        type: string
+                      path:
+                        description: Path in its bucket.
+                        type: string
+                    required:
+                    - objectStore
+                    - path
+                    type: object
+                  nextLocation:
+                    description: Where a new archive begins, while nodes restart for it.
+                    nullable: true
+                    properties:
+                      objectStore:
+                        description: Name of the KVObjectStore.
+                        type: string
+                      path:
+                        description: Path in its bucket.
+                        type: string
+                    required:
+                    - objectStore
+                    - path
+                    type: object
+                type: object
               cleanup:
                 description: Present while something holds back the deletion of old data from the bucket, or `spec.archive.holds` has entries.
                 nullable: true

@@ -289,7 +289,7 @@ spec:
                     description: The `status.incarnation` of the source cluster whose data is restored.
                     type: string
                   reachable:
-                    description: The restore gives the state as of this time. This is earlier than the target time if nothing was written just before the target time.
+                    description: The restore gives the state as of this time. This is earlier than the target time if nothing was written just before the target time. It is absent if nothing was ever written.
                     format: date-time
                     nullable: true
                     type: string
