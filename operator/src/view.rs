@@ -10,7 +10,7 @@ use crate::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use strata_archive::format::documents::{ClusterDocument, Document};
-use strata_base::{Epoch, IncarnationId, PeerId, ShardId, StoreId, TableId};
+use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, StoreId, TableId};
 use strata_crds::{BootstrapPolicy, KVCluster};
 use strata_node_api::{MemberRole, NodeState as ReportedState, ProblemClass, Report, ShardReport, ShardRole};
 use strata_planner::{
@@ -210,12 +210,20 @@ pub fn bootstrap_view(seen: &Observation, bucket: BucketFact) -> BootstrapView {
     }
 }
 
+/// Whether a store takes part in a restore.
+pub(crate) fn may_have_fetched(report: &Report) -> bool {
+    report.restore.is_some() || report.archive.as_ref().is_some_and(|archive| archive.unpublished.is_some())
+}
+
 fn store_fact(report: &Report) -> StoreFact {
+    // A restored replica has writes before it has a leader.
+    let was_led = |shard: &ShardReport| shard.applied >= shard.first_index || (shard.hlc > Hlc::ZERO && !may_have_fetched(report));
     let replica = |shard: &ShardReport| ReplicaFact {
         shard: shard.shard,
         slots: shard.slots,
         epoch: shard.shard_epoch,
         voters: shard.members.iter().filter(|member| member.role == MemberRole::Voter).map(|member| member.store).collect(),
+        absent_members_vote: shard.shard_epoch == Epoch(1) && was_led(shard),
     };
     match &report.state {
         ReportedState::Empty => StoreFact::Empty { store: report.store },

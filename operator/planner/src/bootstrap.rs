@@ -87,6 +87,8 @@ pub struct ReplicaFact {
     pub epoch: Epoch,
     /// The stores that vote in that descriptor.
     pub voters: Vec<StoreId>,
+    /// Whether the shard has had a leader, and still has its first members. One that never created its replica then votes all the same.
+    pub absent_members_vote: bool,
 }
 
 /// What the bucket holds under the cluster's path.
@@ -268,15 +270,16 @@ fn missing(survivors: &[Survivor<'_>]) -> Option<String> {
     let mut newest: BTreeMap<ShardId, &ReplicaFact> = BTreeMap::new();
     for replica in survivors.iter().flat_map(|survivor| survivor.replicas) {
         let known = newest.entry(replica.shard).or_insert(replica);
-        if known.epoch < replica.epoch {
+        if (known.epoch, known.absent_members_vote) < (replica.epoch, replica.absent_members_vote) {
             *known = replica;
         }
     }
-    let holds = |store: StoreId, shard: ShardId| {
-        survivors.iter().any(|survivor| survivor.store == store && survivor.replicas.iter().any(|replica| replica.shard == shard))
+    let votes = |store: StoreId, replica: &ReplicaFact| {
+        let holds = |survivor: &Survivor<'_>| survivor.replicas.iter().any(|held| held.shard == replica.shard);
+        survivors.iter().any(|survivor| survivor.store == store && (replica.absent_members_vote || holds(survivor)))
     };
     let has_quorum = |replica: &ReplicaFact| {
-        let here = replica.voters.iter().filter(|store| holds(**store, replica.shard)).count();
+        let here = replica.voters.iter().filter(|store| votes(**store, replica)).count();
         here > replica.voters.len() / 2 || planted(Mistake::MinorityAdopted)
     };
     let covered: u32 = newest.values().map(|replica| replica.slots.served_count()).sum();

@@ -14,6 +14,7 @@
 //! evictions allowed                        the budget was not seen closed; `refused`, as it is from the beginning, that it was
 //! pod orders-a-0 on a1 outdated            a pod for `rollout` and `evictions`; then outdated, crashed, unready; `on ?` before it has reported
 //! pod orders-a-0 holds a1 of shop 7        a pod for `bootstrap`: a store of cluster shop, incarnation 7, with its shards
+//! pod orders-a-0 holds a1 of shop 7 bare   … without them; or `served`: they have had leaders
 //! pod orders-a-0 holds a1 empty            … a new store
 //! pod orders-a-0 silent                    … no report; `lost` for a volume that the user named lost
 //! bucket nothing                           or: undeclared, reading, unreadable AccessDenied, unusable Damaged …, holds 7 8 until 1700000000000
@@ -162,24 +163,25 @@ impl Script {
                 None
             }
             ["holds", at, "empty"] => Some(StoreFact::Empty { store: store(at) }),
-            ["holds", at, "of", cluster, incarnation] => Some(StoreFact::Member {
+            ["holds", at, "of", cluster, incarnation, state @ ..] => Some(StoreFact::Member {
                 store: store(at),
                 cluster: (*cluster).to_owned(),
                 incarnation: IncarnationId(number(incarnation)),
-                replicas: self.replicas(store(at)),
+                replicas: if state == ["bare"] { Vec::new() } else { self.replicas(store(at), state == ["served"]) },
             }),
             _ => panic!("no pod {words:?}: see the head of golden.rs"),
         };
         self.facts.insert(name.to_owned(), fact);
     }
 
-    fn replicas(&self, on: StoreId) -> Vec<ReplicaFact> {
+    fn replicas(&self, on: StoreId, has_served: bool) -> Vec<ReplicaFact> {
         let here = self.world.view.shards.iter().filter(|shard| shard.members.iter().any(|member| member.store == on));
         here.map(|shard| ReplicaFact {
             shard: shard.shard,
             slots: shard.slots,
             epoch: shard.epoch,
             voters: shard.voters().map(|member| member.store).collect(),
+            absent_members_vote: has_served,
         })
         .collect()
     }

@@ -19,7 +19,8 @@ use crate::{
     observation::Observation,
     origin,
     places::places,
-    tables, view,
+    tables,
+    view::{self, may_have_fetched},
 };
 use std::collections::BTreeSet;
 use strata_archive::format::documents::{ClusterDocument, Document};
@@ -258,10 +259,6 @@ fn is_orphaned_join(seen: &Observation) -> bool {
         !has_run && !may_be_published && !may_have_fetched(report)
     };
     Life::last_known(seen).is_none() && are_all_bare(seen) && seen.reports.values().all(has_only_joined)
-}
-
-fn may_have_fetched(report: &Report) -> bool {
-    report.restore.is_some() || report.archive.as_ref().is_some_and(|archive| archive.unpublished.is_some())
 }
 
 /// Whether every pod reports a volume without replicas.

@@ -72,7 +72,7 @@ impl World {
                     committed: 5,
                     applied: 5,
                     flushed: 5,
-                    first_index: 1,
+                    first_index: 6,
                     hlc: Hlc::ZERO,
                     keys: 0,
                     expires: 0,
