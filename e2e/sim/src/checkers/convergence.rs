@@ -92,8 +92,13 @@ pub(crate) fn is_archived(cluster: &Cluster) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether operators wait for a path that the dead took back: its beat is watched first.
+/// Whether operators wait for a path that the dead took back: the last claim must be a minute old, and then their beat is watched.
 pub(crate) fn is_contested(cx: &Context, cluster: &Cluster) -> bool {
-    let claims = cluster.nodes.iter().filter_map(|node| node.host.as_ref()?.report().archive).map(|archive| archive.claim);
-    cx.options.operator.is_some() && claims.into_iter().any(|claim| matches!(claim, ClaimState::Claiming | ClaimState::Watching { .. }))
+    let mut archives = cluster.nodes.iter().filter_map(|node| node.host.as_ref()?.report().archive);
+    cx.options.operator.is_some()
+        && archives.any(|archive| match archive.claim {
+            ClaimState::Claiming | ClaimState::Watching { .. } => true,
+            ClaimState::Taken => archive.problem.is_some_and(|problem| problem.class == "ForeignOwner"),
+            ClaimState::Elsewhere | ClaimState::Refused { .. } => false,
+        })
 }
