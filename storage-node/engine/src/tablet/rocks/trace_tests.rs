@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    tablet::{MemoryTablet, MemoryTabletStore},
+    tablet::{MemoryTablet, MemoryTabletStore, TabletStore},
     traces,
 };
 use proptest::{collection::vec, prelude::*, sample::select};
