@@ -119,6 +119,16 @@ pub(super) fn document(seen: &Observation, life: &Life, epoch: ArchiveEpoch) -> 
     let beginning = if planted(Mistake::AddedFromEmpty) { Beginning::Empty } else { Beginning::Running { now_ms } };
     let mut document = first_document(&life.cluster, life.incarnation, seen.cluster.spec.replication_factor, &beginning, &shards);
     document.tables.extend(catalog.tables.iter().map(|table| table_document(table, now_ms)));
+    if !epoch.is_first() && catalog.has_dropped(catalog.last_table) {
+        // The last id lets retention tell the copied segments of dropped tables from those of tables that are newer than a document.
+        let lifetime = Lifetime { since_ms: None, until_ms: Some(now_ms) };
+        document.tables.push(TableDocument {
+            table: catalog.last_table,
+            name: "(dropped)".to_owned(),
+            lifetime,
+            ..TableDocument::default()
+        });
+    }
     document.raise_level(catalog.feature_level);
     document.set_archive_epoch(epoch);
     if !epoch.is_first() && abandon::accepts_cold_loss(seen) {

@@ -9,7 +9,7 @@ use strata_archive::format::{
     documents::{ClusterDocument, Document},
     layout::{Layout, LifeId, Name, ObjectId},
 };
-use strata_base::{ArchiveEpoch, FeatureLevel, Hlc, ShardId};
+use strata_base::{ArchiveEpoch, FeatureLevel, Hlc, ShardId, TableId};
 use strata_node_api::{ShardRole, Survivor};
 use strata_operator::{
     bucket::{Ask, Finding, Inquiry, Question},
@@ -150,4 +150,13 @@ fn adopted_volumes_begin_a_new_archive_in_an_empty_bucket() {
     assert!(begins(&seen, &[]));
     seen.cluster.spec.archive.as_mut().expect("it has one").abandon = None;
     assert!(!begins(&seen, &[]));
+}
+
+#[test]
+fn a_new_archive_knows_which_tables_were_dropped_before_it() {
+    let mut seen = abandoned("");
+    seen.reports.values_mut().for_each(|report| report.tables.get_or_insert_default().catalog.last_table = TableId(2));
+    let first = first_document(&seen, &[]).expect("it begins");
+    let ended = [0, 1, 2, 3].map(|table| first.has_ended(ShardId::derive(first.incarnation.0, table, 0), u64::MAX));
+    assert_eq!(ended, [false, true, true, false]);
 }

@@ -26,6 +26,7 @@ mod obstacles;
 mod records;
 mod review;
 mod sweep;
+mod unnamed;
 
 pub use earlier::{EarlierOrders, EarlierOutcome, EarlierSwept, EarlierTrim};
 pub use horizon::Horizon;

@@ -85,7 +85,7 @@ impl Pass<'_> {
         }
     }
 
-    /// An id that no child has had: each earlier one was published, or lost with a quorum.
+    /// An id that no child has had: each earlier one was published, or lost with a quorum. Retention deletes the objects of skipped ordinals.
     fn next_child(&self, listed: &Catalog, table: TableId) -> ShardId {
         let skipped = if listed.feature_level >= FeatureLevel::RECOVERY_IN_SPLITS { listed.recoveries.len() } else { 0 };
         ShardId::derive(self.life.incarnation.0, table.0, (listed.serving_shards(table).len() + skipped) as u32)

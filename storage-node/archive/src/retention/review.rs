@@ -181,6 +181,8 @@ impl Reviewer {
                 kept.gone.insert(shard);
             }
         }
+        let unnamed = super::unnamed::gone(&self.source, newest, kept).await;
+        kept.gone.extend(unnamed.into_iter().filter(|shard| !self.subject.pinned.contains_key(shard)));
 
         let lives: BTreeSet<LifeId> = documents.iter().flat_map(|named| &named.lives).copied().collect();
         let held = Mutex::new(held);

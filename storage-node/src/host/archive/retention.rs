@@ -28,7 +28,7 @@ use strata_archive::{
     store::ObjectError,
 };
 use strata_base::{IncarnationId, ShardId};
-use strata_node_api::{Answer, OrderKind, RefusalClass};
+use strata_node_api::{Answer, Catalog, OrderKind, RefusalClass};
 
 /// How far a node is with what is not needed any more.
 #[derive(Default)]
@@ -157,6 +157,13 @@ impl Retaining {
     }
 }
 
+/// A review knows only the cluster document, which lacks a child that was split off while the nodes ran without their bucket.
+fn spare_serving(found: &mut Retention, catalog: &Catalog) {
+    for serving in catalog.tables.iter().flat_map(|table| catalog.serving_shards(table.id)).chain(&catalog.default_shards) {
+        found.gone.remove(&serving.shard);
+    }
+}
+
 impl Archiver {
     /// The order that nobody will restore the cluster to a moment before this one.
     pub(crate) fn order_trim<T>(
@@ -239,7 +246,8 @@ impl Archiver {
             }
             Work::Review(review) => {
                 let calls = review.step(now_ms, event);
-                if let Some(found) = review.finished() {
+                if let Some(mut found) = review.finished() {
+                    spare_serving(&mut found, cx.node.routes.catalog());
                     let obstacles = review.obstacles();
                     retaining.reviewed = review.reviewed();
                     retaining.finish_review(found, obstacles);

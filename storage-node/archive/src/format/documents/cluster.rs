@@ -59,7 +59,8 @@ pub struct Retention {
     /// The index of further backups, from [`FeatureLevel::BACKUP_OBJECTS`] on. They join `backups` when it [is read](Retention::is_expanded).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_index: Option<Box<IndexReference>>,
-    /// Shards of which nothing is kept: their tables ended before the floor, and are in no backup. They are listed until a sweep has removed them.
+    /// Shards of which nothing is kept: their tables ended before the floor, or their split was given up, and they are in no backup. They are
+    /// listed until a sweep has removed them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub gone: BTreeSet<ShardId>,
     /// What is kept of earlier incarnations of the path, from [`FeatureLevel::EARLIER_INCARNATIONS`] on.

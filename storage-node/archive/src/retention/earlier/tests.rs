@@ -4,6 +4,7 @@ mod copied;
 mod cost;
 mod indexed;
 mod model;
+mod unnamed;
 
 use super::{EarlierSwept, EarlierTrim};
 use crate::{

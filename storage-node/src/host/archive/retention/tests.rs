@@ -27,6 +27,14 @@ fn a_backup_that_is_recorded_again_does_not_name_its_deleted_record() {
 }
 
 #[test]
+fn a_shard_that_serves_is_never_gone() {
+    let default_shards = vec![strata_node_api::TableShard::serving(ShardId(1), strata_base::SlotRange::ALL)];
+    let mut found = Retention { gone: [ShardId(1), ShardId(2)].into(), ..Retention::default() };
+    spare_serving(&mut found, &Catalog { default_shards, ..Catalog::default() });
+    assert_eq!(found.gone, BTreeSet::from([ShardId(2)]));
+}
+
+#[test]
 fn only_a_review_for_a_later_floor_tells_the_obstacles() {
     let mut retaining = Retaining { reviewed_ms: 5, ..Retaining::default() };
     for (floor_ms, count, reported) in [(5, 0, None), (6, 1, Some(1)), (5, 0, Some(1)), (6, 0, Some(0))] {
