@@ -194,6 +194,7 @@ pub(super) fn begin(seen: &Observation, decision: &mut Decision) {
         }
         Bootstrap::Initialise => initialise(seen, decision),
     }
+    super::archive::location::tell_ignored_after_loss(seen, &mut decision.status);
 }
 
 /// Those of the pods that Kubernetes has not started yet, with what it says of them.

@@ -17,7 +17,7 @@ use crate::{
     origin,
 };
 use strata_crds::{ArchiveLocation, ArchiveStatus, ErrorClass, KVClusterStatus};
-use strata_node_api::ClaimState;
+use strata_node_api::{ClaimState, NodeState};
 
 /// The store and the path of the spec.
 pub(super) fn declared(seen: &Observation) -> Option<ArchiveLocation> {
@@ -80,5 +80,16 @@ pub(super) fn tell_ignored(seen: &Observation, told: &mut KVClusterStatus) {
         }
         (None, None) => return,
     };
+    status::problem(seen, told, ErrorClass::ReferenceMissing, message, false);
+}
+
+/// Reports a location in the spec that has no effect, since no volume is left from which a new archive could begin.
+pub(in crate::decide) fn tell_ignored_after_loss(seen: &Observation, told: &mut KVClusterStatus) {
+    let is_lost = !seen.reports.is_empty() && seen.reports.values().all(|report| report.state == NodeState::Empty);
+    let Some(ArchiveLocation { object_store, path }) = kept(seen).filter(|_| is_lost) else { return };
+    let message = format!(
+        "the edited path or objectStoreRef of spec.archive is ignored, since a cluster without its volumes starts from {path} in the \
+         KVObjectStore {object_store}: to start from the edited location, delete the KVCluster and apply it again; otherwise revert the edit"
+    );
     status::problem(seen, told, ErrorClass::ReferenceMissing, message, false);
 }

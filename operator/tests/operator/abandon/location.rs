@@ -89,6 +89,13 @@ fn restart_pods(seen: &mut Observation) {
     seen.pods.values_mut().for_each(|pod| pod.is_outdated = false);
 }
 
+fn lose_volumes(seen: &mut Observation) {
+    for report in seen.reports.values_mut() {
+        (report.store, report.state) = (StoreId(report.store.0 + 1), NodeState::Empty);
+        (report.shards, report.archive) = (Vec::new(), None);
+    }
+}
+
 fn problems(seen: &Observation) -> Vec<ErrorClass> {
     decide(seen).status.problems.iter().map(|problem| problem.class).collect()
 }
@@ -197,10 +204,26 @@ fn nothing_is_trimmed_or_backed_up_while_nodes_have_two_paths() {
 fn a_cluster_that_loses_its_volumes_amid_the_rollout_does_not_begin_empty() {
     let mut seen = leaving();
     restart_pods(&mut seen);
-    for report in seen.reports.values_mut() {
-        (report.store, report.state) = (StoreId(report.store.0 + 1), NodeState::Empty);
-        (report.shards, report.archive) = (Vec::new(), None);
-    }
+    lose_volumes(&mut seen);
     assert!(!settle(&mut seen, &[]).iter().any(|act| matches!(act, Act::Persist(_))));
     assert!(problems(&seen).contains(&ErrorClass::NothingToRestore));
+}
+
+#[test]
+fn a_path_that_is_edited_after_a_total_loss_is_reported_with_its_remedy() {
+    let is_told = |seen: &Observation| {
+        let parts = ["is ignored", "shop/orders", "delete the KVCluster"];
+        decide(seen).status.problems.iter().any(|problem| parts.iter().all(|part| problem.message.contains(*part)))
+    };
+    for has_state in [true, false] {
+        let mut seen = edited();
+        if !has_state {
+            seen.state = Ok(None);
+        }
+        assert!(!is_told(&seen), "the volumes are there");
+        lose_volumes(&mut seen);
+        assert!(is_told(&seen));
+        spec(&mut seen).path = None;
+        assert!(!is_told(&seen));
+    }
 }
