@@ -140,7 +140,9 @@ pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopCon
 pub(in crate::host::shard) fn adopt<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, mut entries: Vec<Entry>) {
     if replica.recovery.is_diverged && entries.iter().any(|entry| entry.term > replica.applied.term) {
         replica.recovery.stage = Stage::Failed;
-        return replica.stop(cx, "the bucket continues the history of the volumes that were rolled back: restore the cluster".to_owned());
+        let reason = "the bucket continues the history of the volumes that were rolled back: restore the cluster, or keep this replica's \
+                      history by setting spec.archive.abandon with a new path and then restarting this node";
+        return replica.stop(cx, reason.to_owned());
     }
     missed_split::void_doubtful(replica, cx, &mut entries);
     if replica.recovery.stage == Stage::Working
@@ -190,7 +192,8 @@ fn recovery_entry<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, end: Option<
     if let Some(end) = end.as_ref().filter(lacks) {
         let (own, archived) = (replica.applied.index, end.cut.index);
         return Err(format!(
-            "the bucket reaches entry {archived}, and its log does not connect to entry {own} of the survivor: restore the cluster"
+            "the bucket reaches entry {archived}, and its log does not connect to entry {own} of the survivor: restore the cluster, \
+             or set spec.archive.abandon to go on without the writes that only the bucket has"
         ));
     }
     missed_split::check_slots(replica, cx, end.as_ref().map(|end| end.slots))?;
