@@ -121,16 +121,16 @@ impl Scope<'_> {
         lost.map_or(Ok(()), |(life, seq)| Err(self.unreadable(&own.at, Name::Log(own.at.incarnation, life, seq))))
     }
 
-    /// Whether the record may lack what was trimmed. Without the index it may be a replaced one, or that of a deleted backup, and then only an
-    /// entry behind the cut shows that the shard is whole.
+    /// Whether the record may lack what was trimmed. If a list found it, it may be a replaced one, or that of a deleted backup, and then only
+    /// an entry behind the cut shows that the shard is whole.
     pub(super) fn may_be_outdated(&self, has_next_entry: bool) -> bool {
         let Some((own, found, backup)) = self.recorded() else { return false };
         let Some(newest) = found.newest() else { return false };
-        if !newest.retention.as_ref().is_some_and(|kept| kept.is_only_listed(backup)) {
+        if !newest.retention.as_ref().is_some_and(|kept| kept.doubts().any(|doubt| doubt.id() == backup.id())) {
             return false;
         }
         let is_passed = backup.checkpoints.get(&own.shard).is_some_and(|number| *number < newest.first_checkpoint(own.shard));
-        let is_trimmed = is_passed || newest.has_ended(own.shard, newest.floor_ms());
+        let is_trimmed = is_passed || found.is_expired() || newest.has_ended(own.shard, newest.floor_ms());
         let lacks_table = backup.checkpoints.keys().any(|shard| newest.shard(*shard).is_none());
         lacks_table || (is_trimmed && !has_next_entry)
     }

@@ -262,11 +262,11 @@ impl Pass {
         self.source(id).read_record(&mut backup).await;
         let broken = |why: String| format!("its backup {} cannot be restored: {why}; repair or delete that backup", backup.name);
         let options = Options { incarnation: Some(id), omits_files: true, ..Options::default() };
-        // A placeholder is the first backup, so it was released: the listed records count from now on.
+        // A placeholder is the first backup, so it was released: the listed records count from now on. Restores go on doubting them.
         let mut lineage = self.lineage.clone();
         let documents = lineage.incarnations.values_mut().flat_map(|found| found.clusters.values_mut());
         for kept in documents.filter_map(|document| document.retention.as_mut()) {
-            kept.backups.retain(|listed| !listed.is_placeholder());
+            kept.backup_index = None;
         }
         let planned = read_and_plan(&self.client, lineage, &Target::from(&backup), &options).await;
         let plan = planned.map_err(|error| broken(error.to_string()))?;

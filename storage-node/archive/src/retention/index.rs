@@ -13,7 +13,7 @@ use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
 };
-use strata_base::ShardId;
+use strata_base::{ShardId, TableId};
 
 /// Completes a cluster document with the backups of its index.
 #[derive(Debug)]
@@ -57,18 +57,27 @@ impl Source {
         kept.expand(lines.into());
     }
 
-    /// A line for each backup that has a record, and that a stored retention does not name.
+    /// A line for each backup that has a record, and that a stored retention does not name. Then the doubts about them.
     async fn listed_lines(&self, kept: &Retention) -> Vec<Backup> {
         let read = |object| async move {
             let record = self.record(object).await.filter(|record| kept.backups.iter().all(|named| named.id() != record.id()))?;
             // A backup has several records until a sweep has ended. Reviews only advance them, but one under this floor is not agreed yet.
             let progress = (record.checkpoints.values().sum::<u64>(), record.log_objects().count());
-            Some((record.moved_to(object), Reverse((object.tag() < kept.floor_ms, object.tag(), progress))))
+            Some((record.moved_to(object), Reverse((object.tag() < kept.floor_ms, object.tag(), progress)), self.is_passed(&record, kept)))
         };
         let mut lines = Vec::from_iter(join_all(self.listed_records().await.into_iter().map(read)).await.into_iter().flatten());
         lines.sort_by(|one, other| (one.0.id(), one.1).cmp(&(other.0.id(), other.1)));
         lines.dedup_by(|one, other| one.0.id() == other.0.id());
-        lines.into_iter().map(|(line, _)| line).collect()
+        let doubts = Vec::from_iter(lines.iter().filter(|(.., is_passed)| *is_passed).map(|(line, ..)| line.doubt()));
+        lines.into_iter().map(|(line, ..)| line).chain(doubts).collect()
+    }
+
+    /// Whether a review may have passed log that a backup needs. That of an ended table is passed without a later checkpoint.
+    fn is_passed(&self, record: &Backup, kept: &Retention) -> bool {
+        record.checkpoints.iter().any(|(shard, number)| {
+            let may_end = shard.table_in(self.at.incarnation).is_some_and(|table| table != TableId::DEFAULT);
+            kept.checkpoints.get(shard).is_some_and(|first| number < first) || (may_end && record.time_ms < kept.floor_ms)
+        })
     }
 
     /// Pins the checkpoints of released backups whose records are still there. A reader without the index takes such a record, and no review
@@ -92,8 +101,9 @@ impl Source {
     /// Writes a new index under the floor that is agreed, if one is due.
     pub(super) async fn renew_index(&self, kept: &mut Retention, floor_ms: u64) {
         if kept.needs_new_index() {
-            let backups = kept.backups.iter().filter_map(|backup| Some(backup.moved_to(backup.object?))).collect();
-            let index = BackupIndex { replaces: kept.index_object(), backups };
+            let lines = kept.backups.iter().filter_map(|backup| Some(backup.moved_to(backup.object?)));
+            let doubts = kept.doubts().filter(|doubt| kept.backups.binary_search_by_key(&doubt.id(), Backup::id).is_ok());
+            let index = BackupIndex { replaces: kept.index_object(), backups: lines.chain(doubts.cloned()).collect() };
             let object = self.write_hashed(&index, floor_ms).await;
             kept.backup_index = Some(Box::new(IndexReference { object, dropped: BTreeSet::new(), lines: Some(index.backups.into()) }));
         }

@@ -16,7 +16,8 @@ const CHANGES_MAX: usize = 64;
 pub struct BackupIndex {
     /// The index before it, so that the two have different ids even if their lines are the same.
     pub replaces: Option<ObjectId>,
-    /// Lines, in the order of [`Backup::id`].
+    /// Lines, in the order of [`Backup::id`]. Then the *doubts*: an entry with only name and moment for each backup whose record may be outdated.
+    /// Older builds skip those, since they name no object.
     #[serde(with = "super::backup::entries")]
     pub backups: Vec<Backup>,
 }
@@ -32,7 +33,7 @@ pub struct IndexReference {
     pub(crate) object: ObjectId,
     /// The records whose lines count no more: their backups were released, or have new records.
     pub(crate) dropped: BTreeSet<ObjectId>,
-    /// The lines of the index, in the expanded form.
+    /// The lines and doubts of the index, in the expanded form.
     #[serde(skip)]
     pub(crate) lines: Option<Arc<[Backup]>>,
 }
@@ -47,6 +48,11 @@ impl Backup {
         // The operator knows this form of the name, and releases only the index that a person has named.
         let (name, namespace_uid) = (format!("(index {index})"), Backup::UNKNOWN.to_owned());
         Backup { name, time_ms: Backup::UNKNOWN_MS, namespace_uid, object: Some(index), ..Backup::default() }
+    }
+
+    /// The entry of an index which says that its record may be outdated.
+    pub(crate) fn doubt(&self) -> Backup {
+        Backup { name: self.name.clone(), time_ms: self.time_ms, ..Backup::default() }
     }
 
     pub(crate) fn is_placeholder(&self) -> bool {
@@ -69,10 +75,10 @@ impl Retention {
         !self.is_expanded() || self.backups.iter().any(Backup::is_placeholder)
     }
 
-    /// Whether only the list that stands in for a lost index names a backup.
-    pub(crate) fn is_only_listed(&self, backup: &Backup) -> bool {
-        let lines = self.backup_index.as_ref().and_then(|index| index.lines.as_ref());
-        self.hides_backups() && lines.is_some_and(|lines| lines.iter().any(|line| line.object == backup.object))
+    /// The backups whose records were found by a list, after trims that they may not know of. Some may be released.
+    pub(crate) fn doubts(&self) -> impl Iterator<Item = &Backup> {
+        let entries = self.backup_index.as_ref().and_then(|index| index.lines.as_deref()).unwrap_or_default();
+        entries[entries.partition_point(|entry| entry.object.is_some())..].iter()
     }
 
     /// The objects below `backup/` that the expanded form names.

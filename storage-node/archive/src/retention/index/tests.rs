@@ -198,9 +198,21 @@ fn an_outdated_record_that_a_list_has_missed_is_planned_with_a_gap() {
     leader.raise_floor(290_000);
     leader.world.bucket.tamper(&key, |_| bytes);
     leader.world.bucket.tamper(&leader.index_key(), |_| None);
-    let (plan, _) = leader.world.plan(Target::Named("70".to_owned()), Options::default());
-    assert_eq!(plan.expect("its checkpoint is there").shards[0].gap, Some((211, 213)));
-    assert!(leader.restores(69) && leader.restores(71));
+    let check = |leader: &Leader| {
+        let (plan, _) = leader.world.plan(Target::Named("70".to_owned()), Options::default());
+        assert_eq!(plan.expect("its checkpoint is there").shards[0].gap, Some((211, 213)));
+        assert!(leader.restores(69) && leader.restores(71));
+    };
+    check(&leader);
+    leader.change(|kept| kept.backups.retain(|backup| !backup.is_placeholder()));
+    check(&leader);
+
+    // The next index keeps the doubts of the backups that stay, and has none about those that no trim had passed.
+    leader.change(|kept| drop(kept.backups.drain(..64)));
+    leader.trim(299_000);
+    check(&leader);
+    let kept = leader.expanded().retention.expect("it has backups");
+    assert!(kept.doubts().map(|doubt| doubt.name.clone()).eq((64..96_u64).map(|number| number.to_string())));
 }
 
 #[test]
