@@ -8,7 +8,7 @@ use crate::{
         log_object::Footer,
         log_ranges::LogRanges,
     },
-    limits::{BACKUP_LOG_GAP_MAX, BACKUP_MARGIN_MS, BACKUP_RANGES_MAX, CLOCK_ERROR_MS},
+    limits::{BACKUP_LOG_GAP_MAX, BACKUP_MARGIN_MS, BACKUP_RANGES_MAX, CLOCK_ERROR_MS, SURVEY_CALLS_MAX},
     read::survey::Source,
 };
 use std::{
@@ -19,6 +19,10 @@ use strata_base::{
     Hlc, ShardId,
     planted::{Mistake, planted},
 };
+
+/// How long after a backup the first review of its log looks for next entries, in milliseconds. A restore reads in batches, and so sees far
+/// into a quiet log.
+const NEXT_ENTRY_MS_MAX: u64 = 24 * 3_600_000;
 
 /// What a review has found out for the backups of its document.
 #[derive(Debug, Default)]
@@ -32,8 +36,8 @@ pub(super) struct HeldLog {
     ranges: usize,
     /// The time of the last entry that was noted of a shard in a life.
     noted_ms: BTreeMap<(LifeId, ShardId), u64>,
-    /// The objects with next entries from after a backup was recorded, by its place. Only a backup with a loss holds them: others would gain
-    /// nothing but more objects to lose.
+    /// The objects with next entries from after a backup was recorded, by its place. Only a backup that may have a loss holds them: others
+    /// would gain nothing but more objects to lose.
     late: BTreeMap<usize, BTreeSet<(LifeId, u64)>>,
     /// The places of the backups that hold an unreadable object.
     with_loss: BTreeSet<usize>,
@@ -114,12 +118,12 @@ impl HeldLog {
             let (first_ms, before_ms) = (run.first_hlc.millis(), self.noted_ms.insert((life, run.shard), run.last_hlc.millis()));
             let passed = backups[..place_at(first_ms)].iter().enumerate().skip(place_at(before_ms.unwrap_or(0)));
             for (place, backup) in passed.filter(|(_, backup)| backup.checkpoints.contains_key(&run.shard)) {
+                let margin_ms = if backup.log.is_empty() { NEXT_ENTRY_MS_MAX } else { BACKUP_MARGIN_MS };
                 if first_ms <= backup.recorded_ms + CLOCK_ERROR_MS {
                     self.hold(place, life, seq);
-                } else if first_ms <= backup.recorded_ms + BACKUP_MARGIN_MS {
+                } else if first_ms <= backup.recorded_ms + margin_ms {
                     self.late.entry(place).or_default().insert((life, seq));
                 }
-                self.hold_late(place);
             }
         }
     }
@@ -128,12 +132,16 @@ impl HeldLog {
     pub(super) fn hold_lost(&mut self, place: usize, life: LifeId, seqs: Range<u64>) {
         seqs.for_each(|seq| self.hold(place, life, seq));
         self.with_loss.insert(place);
-        self.hold_late(place);
     }
 
-    fn hold_late(&mut self, place: usize) {
-        if self.with_loss.contains(&place) {
-            self.late.remove(&place).into_iter().flatten().for_each(|(life, seq)| self.hold(place, life, seq));
+    /// Holds the late next entries of the backups for which this review or an earlier one has passed a loss, or a later one may. The log that
+    /// this review has not read was made from `unread_from` on.
+    pub(super) async fn hold_late(&mut self, source: &Source, backups: &[Backup], unread_from: Hlc) {
+        for (place, objects) in std::mem::take(&mut self.late) {
+            let is_unfinished = unread_from.millis() <= backups[place].recorded_ms + CLOCK_ERROR_MS;
+            if is_unfinished || self.with_loss.contains(&place) || holds_loss(source, &backups[place]).await {
+                objects.into_iter().for_each(|(life, seq)| self.hold(place, life, seq));
+            }
         }
     }
 
@@ -187,6 +195,18 @@ impl HeldLog {
             }
         }
     }
+}
+
+/// Whether a record names a lost log object.
+async fn holds_loss(source: &Source, backup: &Backup) -> bool {
+    let objects = Vec::from_iter(backup.log_objects());
+    for batch in objects.chunks(SURVEY_CALLS_MAX) {
+        let batch: BTreeSet<(LifeId, u64)> = batch.iter().copied().collect();
+        if source.held_log(batch).await.values().any(Option::is_none) {
+            return true;
+        }
+    }
+    false
 }
 
 #[cfg(test)]

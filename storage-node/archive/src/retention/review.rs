@@ -114,6 +114,8 @@ struct Life {
     kept: u64,
     /// Whether all of its objects are known, and none is needed.
     is_spent: bool,
+    /// The objects that were not read are no older than this.
+    unread_from: Hlc,
 }
 
 /// What a review needs of a cluster document.
@@ -187,8 +189,10 @@ impl Reviewer {
         let lives: BTreeSet<LifeId> = documents.iter().flat_map(|named| &named.lives).copied().collect();
         let held = Mutex::new(held);
         let logs = join_all(lives.iter().map(|life| self.review_log(*life, &held, &kept.backups))).await;
-        let (held, logs) = (held.into_inner(), BTreeMap::from_iter(lives.into_iter().zip(logs)));
+        let (mut held, logs) = (held.into_inner(), BTreeMap::from_iter(lives.into_iter().zip(logs)));
         kept.log.extend(logs.iter().map(|(life, log)| (*life, log.kept)).filter(|(_, first)| *first > 0));
+        let unread_from = logs.values().filter(|log| !log.is_spent).map(|log| log.unread_from).min().unwrap_or(Hlc::MAX);
+        held.hold_late(&self.source, &kept.backups, unread_from).await;
         held.add_to(kept, |life| newest.first_log(life));
 
         // A backup does not name the last objects of a life, which stay anyway: surveys find them only while the life counts.
@@ -269,7 +273,7 @@ impl Reviewer {
         let mut cursor = LogCursor::new(self.source.clone(), life, first, Range::Last(FOOTER_GUESS_BYTES));
         // The last readable objects stay, needed or not: they tell whether volumes were rolled back.
         let mut last: VecDeque<u64> = VecDeque::new();
-        let (mut end, mut made, mut ends_lost) = (first, None, false);
+        let (mut end, mut made, mut ends_lost, mut unread_from) = (first, None, false, Hlc::ZERO);
         let is_read = 'log: loop {
             if cursor.is_over() || end >= first + REVIEWED_MAX {
                 break cursor.is_over();
@@ -278,6 +282,9 @@ impl Reviewer {
             for item in items {
                 ends_lost = !matches!(item, LogItem::Whole(..));
                 let LogItem::Whole(footer, _) = item else { continue };
+                if end == footer.at.seq {
+                    unread_from = footer.made;
+                }
                 let mut held = held.lock().await;
                 if self.is_needed(&footer) || (end < footer.at.seq && !self.pass_lost(end, made, &footer, &mut held, backups).await) {
                     break 'log false;
@@ -292,7 +299,7 @@ impl Reviewer {
             let key = self.source.log_key(life, end);
             self.obstacles.note(format!("{key} is damaged, and no later object tells its age, so the end of that log stays: put it back"));
         }
-        Life { kept: last.back().copied().unwrap_or(first), is_spent: is_read && !ends_lost }
+        Life { kept: last.back().copied().unwrap_or(first), is_spent: is_read && !ends_lost, unread_from }
     }
 
     /// Whether a log object has an entry that no kept checkpoint holds, but for those of tables that ended before the floor.

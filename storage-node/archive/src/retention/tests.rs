@@ -339,6 +339,22 @@ fn a_spared_backup_outlasts_the_cleanup_though_a_shard_was_idle_until_it_was_rec
 }
 
 #[test]
+fn a_spared_backup_outlasts_cleanups_that_pass_its_loss_and_its_next_entry_apart() {
+    for checkpoints in [[vec![20, 90], vec![20, 60, 90]], [vec![20, 60, 90], vec![20, 40, 90]]] {
+        let world = world(100, &checkpoints);
+        (26..40).for_each(|index| world.put_log(1, 2, index - 1, &[(2, 0, vec![entry(index, 39_000 + index, "late")])]));
+        check_loss_near_backup(world, 30, &[65_000, 95_000], true);
+    }
+}
+
+#[test]
+fn a_spared_backup_outlasts_the_cleanup_though_a_shard_was_idle_for_over_a_minute() {
+    let world = world(200, &[vec![20, 190], vec![20, 190]]);
+    (26..100).for_each(|index| world.put_log(1, 2, index - 1, &[(2, 0, vec![entry(index, 99_000 + index, "late")])]));
+    check_loss_near_backup(world, 30, &[195_000], true);
+}
+
+#[test]
 fn the_log_of_an_unnamed_child_stays_only_until_a_later_split_is_published() {
     let world = world(40, &[vec![30], vec![30]]);
     let unnamed = ShardId::derive(INCARNATION.0, 0, 2);
