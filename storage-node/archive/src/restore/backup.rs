@@ -114,10 +114,14 @@ impl Scope<'_> {
         })
     }
 
-    /// Refuses a backup whose held log is not whole.
-    pub(super) fn check_held_log(&self) -> Result<(), PlanError> {
+    /// Refuses a backup whose held log is not whole, unless a later object shows that the loss is no later than `base`.
+    pub(super) fn check_held_log(&self, base: Hlc) -> Result<(), PlanError> {
         let Some((own, found, backup)) = self.recorded() else { return Ok(()) };
-        let lost = found.log_of(backup).find(|object| !matches!(found.held.log.get(object), Some(Some(_))));
+        let lost = found.log_of(backup).find(|&(life, seq)| {
+            let is_whole = matches!(found.held.log.get(&(life, seq)), Some(Some(_)));
+            let next = || found.held.log.range((life, seq)..=(life, u64::MAX)).find_map(|(_, footer)| footer.as_ref());
+            !is_whole && next().is_none_or(|footer| footer.made > base)
+        });
         lost.map_or(Ok(()), |(life, seq)| Err(self.unreadable(&own.at, Name::Log(own.at.incarnation, life, seq))))
     }
 

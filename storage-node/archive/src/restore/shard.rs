@@ -290,7 +290,7 @@ impl Scope<'_> {
 
     /// Refuses what may be lost in damaged or missing objects: all but those that hold nothing later than the base.
     fn check_damage(&self, base: Hlc) -> Result<(), PlanError> {
-        self.check_held_log()?;
+        self.check_held_log(base)?;
         let Some((stretch, life, lost)) = self.losses(base).find(|(.., lost)| !self.may_spare_backup(lost)) else { return Ok(()) };
         Err(self.unreadable(&stretch.at, Name::Log(stretch.at.incarnation, life, lost.seqs.start)))
     }

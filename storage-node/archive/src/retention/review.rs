@@ -333,7 +333,8 @@ impl Reviewer {
             return false;
         }
         for place in affected {
-            held.hold_lost(place, next.at.life, from..next.at.seq);
+            // The next object dates the loss.
+            held.hold_lost(place, next.at.life, from..next.at.seq + 1);
         }
         true
     }

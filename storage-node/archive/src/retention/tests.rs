@@ -355,6 +355,15 @@ fn a_spared_backup_outlasts_the_cleanup_though_a_shard_was_idle_for_over_a_minut
 }
 
 #[test]
+fn a_spared_backup_outlasts_the_cleanup_if_its_idle_shard_has_a_checkpoint_after_the_loss() {
+    let world = world(100, &[vec![25], vec![2, 90]]);
+    for seq in 25..100 {
+        world.bucket.tamper(&layout().key(Name::Log(INCARNATION, LifeId(1), seq)), |_| None);
+    }
+    check_loss_near_backup(world, 4, &[95_000], true);
+}
+
+#[test]
 fn the_log_of_an_unnamed_child_stays_only_until_a_later_split_is_published() {
     let world = world(40, &[vec![30], vec![30]]);
     let unnamed = ShardId::derive(INCARNATION.0, 0, 2);
