@@ -118,7 +118,7 @@ impl Scope<'_> {
     pub(super) fn check_held_log(&self, base: Hlc) -> Result<(), PlanError> {
         let Some((own, found, backup)) = self.recorded() else { return Ok(()) };
         let lost = found.log_of(backup).find(|&(life, seq)| {
-            let is_whole = matches!(found.held.log.get(&(life, seq)), Some(Some(_)));
+            let is_whole = matches!(found.held.log.get(&(life, seq)), Some(Some(footer)) if !footer.runs.is_empty());
             let next = || found.held.log.range((life, seq)..=(life, u64::MAX)).find_map(|(_, footer)| footer.as_ref());
             !is_whole && next().is_none_or(|footer| footer.made > base)
         });

@@ -197,12 +197,12 @@ impl HeldLog {
     }
 }
 
-/// Whether a record names a lost log object.
+/// Whether a record names a lost log object, or its stand-in.
 async fn holds_loss(source: &Source, backup: &Backup) -> bool {
     let objects = Vec::from_iter(backup.log_objects());
     for batch in objects.chunks(SURVEY_CALLS_MAX) {
         let batch: BTreeSet<(LifeId, u64)> = batch.iter().copied().collect();
-        if source.held_log(batch).await.values().any(Option::is_none) {
+        if source.held_log(batch).await.values().any(|read| read.as_ref().is_none_or(|footer| footer.runs.is_empty())) {
             return true;
         }
     }

@@ -289,8 +289,15 @@ impl Reviewer {
                 if self.is_needed(&footer) || (end < footer.at.seq && !self.pass_lost(end, made, &footer, &mut held, backups).await) {
                     break 'log false;
                 }
+                end = footer.at.seq + 1;
+                // A stand-in is a loss that has its own date.
+                if let Some(before) = made.filter(|_| footer.runs.is_empty()) {
+                    let affected = held.affected(&self.source, backups, before, footer.made).await;
+                    affected.into_iter().for_each(|place| held.hold_lost(place, life, footer.at.seq..end));
+                    continue;
+                }
                 held.note(&self.source, backups, &footer).await;
-                (end, made) = (footer.at.seq + 1, Some(footer.made));
+                made = Some(footer.made);
                 last.push_front(footer.at.seq);
                 last.truncate(ENDS_OBJECTS_READ as usize);
             }

@@ -305,8 +305,12 @@ fn a_lost_log_object_that_is_passed_stays_in_the_backups_that_may_need_it() {
 }
 
 /// Loses an object of the first shard near a backup of second 25, and trims to each floor.
-fn check_loss_near_backup(mut world: World, lost: u64, floors_ms: &[u64], is_spared: bool) {
+fn check_loss_near_backup(world: World, lost: u64, floors_ms: &[u64], is_spared: bool) {
     world.bucket.tamper(&layout().key(Name::Log(INCARNATION, LifeId(1), lost)), |_| None);
+    check_trims_change_no_plan(world, lost, floors_ms, is_spared);
+}
+
+fn check_trims_change_no_plan(mut world: World, lost: u64, floors_ms: &[u64], is_spared: bool) {
     let checkpoints = [(ShardId(1), 0), (ShardId(2), 0)].into();
     let backup = Backup { name: "nightly".into(), time_ms: 25_000, recorded_ms: 35_000, checkpoints, ..Backup::default() };
     let retention = Some(Retention { backups: vec![backup], ..Retention::default() });
@@ -361,6 +365,15 @@ fn a_spared_backup_outlasts_the_cleanup_if_its_idle_shard_has_a_checkpoint_after
         world.bucket.tamper(&layout().key(Name::Log(INCARNATION, LifeId(1), seq)), |_| None);
     }
     check_loss_near_backup(world, 4, &[95_000], true);
+}
+
+#[test]
+fn a_backup_whose_last_write_has_a_stand_in_is_refused_after_the_cleanup_too() {
+    for (lost, is_spared) in [(24, false), (30, true)] {
+        let world = world(100, &[vec![20, 90], vec![20, 90]]);
+        world.put_log_made(1, lost, (lost + 1) * 1_000, &[]);
+        check_trims_change_no_plan(world, lost, &[95_000], is_spared);
+    }
 }
 
 #[test]
