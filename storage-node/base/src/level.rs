@@ -15,6 +15,7 @@ use std::{fmt, str::FromStr};
 /// | 6 | change streams, and standbys |
 /// | 7 | the durable mark of the Raft log always counts |
 /// | 8 | backups as objects, new archives, trimming of earlier incarnations, pins on segments |
+/// | 9 | tombstones in place of old cluster documents |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -25,7 +26,7 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(8);
+    pub const NEWEST: FeatureLevel = FeatureLevel(9);
 
     /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
     pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
@@ -65,6 +66,8 @@ impl FeatureLevel {
     pub const EARLIER_INCARNATIONS: FeatureLevel = FeatureLevel(8);
     /// A cluster document may leave ended tables to an earlier one.
     pub const ENDED_TABLES: FeatureLevel = FeatureLevel(8);
+    /// Retention replaces old cluster documents with tombstones, which older builds would report as damage.
+    pub const DOCUMENT_TOMBSTONES: FeatureLevel = FeatureLevel(9);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

@@ -167,6 +167,8 @@ mistakes! {
     SegmentNumberReused = "segment-number-reused",
     /// The archive is trimmed up to the newest checkpoint, whatever must stay restorable.
     TrimmedTooFar = "trimmed-too-far",
+    /// Cluster documents become tombstones although restores still read them.
+    NeededDocumentFreed = "needed-document-freed",
     /// The log between the checkpoints of a backup and its moment is trimmed.
     BackupLogRemoved = "backup-log-removed",
     /// A review changes the record of a backup, and the next document still names the old object.
