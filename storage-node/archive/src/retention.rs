@@ -18,6 +18,7 @@
 //!
 //! [`EarlierTrim`] applies the same floor to the incarnations that had the path before.
 
+mod documents;
 mod earlier;
 mod held;
 mod horizon;

@@ -28,7 +28,7 @@ use crate::{
     Call, Place, TaskEvent,
     format::layout::Layout,
     limits::VERIFY_PASSES_MAX,
-    read::survey::read_lineage,
+    read::survey::{read_lineage, relevant_damage},
     store::ObjectError,
     task::{Client, Task},
 };
@@ -170,8 +170,7 @@ async fn verify(client: Client, place: Place, layout: Layout, depth: Depth, deco
     }
     let named = last.findings.take_all_named();
 
-    let here = client.damaged().into_iter().filter(|((bucket, _), _)| *bucket == place);
-    let damaged: BTreeMap<String, String> = here.map(|((_, key), what)| (key, what)).collect();
+    let damaged = relevant_damage(&client, &place, &layout).await;
     let unnamed = listing.names.iter().filter(|name| !named.contains(*name)).map(|name| layout.key(name));
     let unreferenced = unnamed.filter(|key| !damaged.contains_key(key)).chain(listing.foreign.iter().cloned()).collect();
     Report {

@@ -20,6 +20,7 @@ mod checkpoint;
 mod child;
 mod cluster;
 mod ended;
+mod obsolete;
 mod owner;
 mod remains;
 mod seal;

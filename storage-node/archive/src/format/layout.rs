@@ -150,6 +150,11 @@ impl Layout {
         format!("{}/{incarnation}/", self.path)
     }
 
+    /// What the keys of cluster documents begin with.
+    pub(crate) fn cluster_prefix(&self, incarnation: IncarnationId) -> String {
+        format!("{}/{incarnation}/cluster/", self.path)
+    }
+
     /// What every log object of a life begins with.
     pub fn log_prefix(&self, incarnation: IncarnationId, life: LifeId) -> String {
         format!("{}/{incarnation}/log/{life}/", self.path)

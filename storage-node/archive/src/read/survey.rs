@@ -28,7 +28,7 @@ mod whole;
 
 pub(crate) use checkpoints::Limit;
 pub(crate) use cursor::{LogCursor, LogItem};
-pub(crate) use documents::read_lineage;
+pub(crate) use documents::{read_lineage, relevant_damage};
 pub use held::Held;
 pub(crate) use life::{Folding, ShardFolding};
 pub use life::{LifeSurvey, Lost, Span};

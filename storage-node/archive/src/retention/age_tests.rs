@@ -15,6 +15,8 @@ use crate::{
 use std::collections::{BTreeMap, VecDeque};
 use strata_base::StoreId;
 
+mod documents;
+
 /// Trims in a day, which is the retention.
 const DAY: u64 = 8;
 

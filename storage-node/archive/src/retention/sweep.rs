@@ -7,7 +7,7 @@ use super::obstacles::Obstacles;
 use crate::{
     Call, Place, TaskEvent,
     format::{
-        documents::{Backup, Digest, ParentReference, Retention},
+        documents::{Backup, ClusterDocument, Digest, ParentReference, Retention},
         layout::{Layout, LifeId, NUMBER_MAX, Name, ObjectId, checkpoint_tag},
         log_ranges::LogRanges,
     },
@@ -41,6 +41,8 @@ pub struct Sweep {
     task: Task<Result<(), ObjectError>>,
     /// What the last complete sweep was by.
     swept: Progress<Retention>,
+    /// The numbers of the cluster documents to free.
+    obsolete: Progress<Range<u64>>,
     removed: Progress<u64>,
     obstacles: Obstacles,
 }
@@ -49,12 +51,20 @@ impl Sweep {
     /// By an agreed document that reads back. Begins with the first [`TaskEvent::Tick`].
     pub fn new(place: Place, layout: Layout, incarnation: IncarnationId, retention: &Retention) -> Sweep {
         let (swept, removed, obstacles) = (Progress::default(), Progress::default(), Obstacles::default());
+        let obsolete = Progress::<Range<u64>>::default();
         let task = Task::new(|client| {
             let source = Source::new(&client, ParentReference { place, path: layout, incarnation });
             let sweeper = Sweeper { reads_ahead: true, ..Sweeper::new(&source, &removed, &obstacles) };
-            sweeper.run(retention.clone(), swept.clone())
+            sweeper.run(retention.clone(), swept.clone(), obsolete.clone())
         });
-        Sweep { task: task.with_attempts(TRIES_MAX), swept, removed, obstacles }
+        Sweep { task: task.with_attempts(TRIES_MAX), swept, obsolete, removed, obstacles }
+    }
+
+    /// Also frees the cluster documents that the agreed one makes obsolete.
+    #[must_use]
+    pub fn with_documents(self, agreed: &ClusterDocument) -> Sweep {
+        self.obsolete.update(|numbers| *numbers = agreed.obsolete_documents());
+        self
     }
 
     /// Lists the log of each life only from where a sweep by `swept` ended, or from the first object that a backup has released since. That sweep must have
@@ -140,7 +150,7 @@ impl Sweeper {
         Sweeper { source, reads_ahead: false, named, settled, damaged, removed: removed.clone(), obstacles: obstacles.clone() }
     }
 
-    async fn run(mut self, mut kept: Retention, swept: Progress<Retention>) -> Result<(), ObjectError> {
+    async fn run(mut self, mut kept: Retention, swept: Progress<Retention>, obsolete: Progress<Range<u64>>) -> Result<(), ObjectError> {
         let ParentReference { path, incarnation, .. } = self.source.at.clone();
         self.source.read_index(&mut kept).await;
         if kept.hides_backups() || !kept.checkpoints.is_empty() || !kept.log.is_empty() {
@@ -164,6 +174,7 @@ impl Sweeper {
         }
         self.sweep_lives(&KeptLog::of(&kept), &KeptLog::of(&swept)).await;
         self.sweep_files().await;
+        self.source.free_documents(obsolete.get(), &swept).await;
         Ok(())
     }
 

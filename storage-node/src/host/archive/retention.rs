@@ -119,7 +119,7 @@ impl Retaining {
                 Work::Review(Box::new(Review::moving_backups(place, layout, document)))
             }
             Some(kept) if self.swept.as_ref() != Some(kept) => {
-                let sweep = Sweep::new(place, layout, incarnation, kept);
+                let sweep = Sweep::new(place, layout, incarnation, kept).with_documents(document);
                 Work::Sweep(Box::new(sweep.after(self.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())
             }
             // A review keeps the past of only those children that the document names.

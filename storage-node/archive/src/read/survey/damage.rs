@@ -16,7 +16,8 @@ impl Source {
         }
         for (life, log) in &found.lives {
             if let Some(lost) = log.lost().first().filter(|lost| lost.made_before == Hlc::ZERO && !found.backups().is_empty()) {
-                let until_ms = self.backed_up_before_object(found, *life, lost.seqs.start).await.max(self.backed_up_before(*life).await);
+                let until_ms =
+                    self.backed_up_before_object(found, *life, lost.seqs.start).await.max(self.backed_up_before(found, *life).await);
                 found.unharmed_until_ms.extend(until_ms.map(|until_ms| (*life, until_ms)));
             }
         }
@@ -31,8 +32,9 @@ impl Source {
     }
 
     /// The moment of the last backup that was recorded before any document let a process upload.
-    async fn backed_up_before(&self, life: LifeId) -> Option<u64> {
-        let (mut latest_ms, mut next) = (None, 0);
+    async fn backed_up_before(&self, found: &IncarnationSurvey, life: LifeId) -> Option<u64> {
+        // An obsolete document may have named it, too. But a review passes the end of a life only if no backup needs its kept log.
+        let (mut latest_ms, mut next) = (None, found.newest()?.obsolete_documents().end);
         loop {
             let numbers = next..next + SURVEY_CALLS_MAX as u64;
             next = numbers.end;
@@ -42,6 +44,8 @@ impl Source {
                     return latest_ms;
                 }
                 latest_ms = latest_ms.max(document.backups().iter().map(|backup| backup.time_ms).max());
+                // This covers older backups in the index: none is recorded below the floor.
+                latest_ms = latest_ms.max(document.floor_ms().checked_sub(1));
             }
         }
     }

@@ -16,6 +16,8 @@ use futures_util::future::{join, join_all};
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Hlc, IncarnationId, ShardId, UnsupportedLevel};
 
+const MISSING: &str = "it is missing, and later ones exist";
+
 /// Reads the first and the newest document of every incarnation below a path. Parents and children are followed whether OWNER names them or not:
 /// the dead may have put back an OWNER that knows of none.
 pub(crate) async fn read_lineage(client: &Client, place: Place, layout: Layout) -> Survey {
@@ -39,6 +41,23 @@ pub(crate) async fn read_lineage(client: &Client, place: Place, layout: Layout) 
     survey.apply_remains();
     survey.damaged = client.damaged();
     survey
+}
+
+/// The damage that a client has found in one bucket, without obsolete cluster documents: only their keys must exist.
+pub(crate) async fn relevant_damage(client: &Client, place: &Place, layout: &Layout) -> BTreeMap<String, String> {
+    let mut damaged = client.damaged();
+    damaged.retain(|(bucket, _), _| bucket == place);
+    let has_documents = damaged.keys().any(|(_, key)| matches!(layout.parse(key), Ok(Name::Cluster(..))));
+    if has_documents {
+        // A document is published before the tombstones that it allows, so the newest one explains all that were read.
+        let lineage = read_lineage(client, place.clone(), layout.clone()).await;
+        damaged.retain(|(_, key), what| {
+            let Ok(Name::Cluster(incarnation, number)) = layout.parse(key) else { return true };
+            let newest = lineage.incarnations.get(&lineage.at(incarnation)).and_then(IncarnationSurvey::newest);
+            what.as_str() == MISSING || newest.is_none_or(|newest| !newest.obsolete_documents().contains(&number))
+        });
+    }
+    damaged.into_iter().map(|((_, key), what)| (key, what)).collect()
 }
 
 impl Survey {
@@ -82,7 +101,7 @@ impl Survey {
 }
 
 impl Source {
-    fn cluster_key(&self, number: u64) -> String {
+    pub(crate) fn cluster_key(&self, number: u64) -> String {
         self.key(Name::Cluster(self.at.incarnation, number))
     }
 
@@ -213,7 +232,7 @@ impl Source {
         }
         let read = self.cluster(number).await;
         if matches!(read, Object::Absent) {
-            self.client.note_damaged(&self.at.place, self.cluster_key(number), "it is missing, and later ones exist".to_owned());
+            self.client.note_damaged(&self.at.place, self.cluster_key(number), MISSING.to_owned());
         }
         read.whole().as_ref().map(ClusterDocument::life_ids)
     }

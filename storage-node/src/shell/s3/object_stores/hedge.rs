@@ -13,7 +13,7 @@ use tokio::{sync::Semaphore, time::timeout};
 /// How many small requests a request counts for; none for one that is large, of unknown size, or not safe to repeat.
 pub(super) fn weight(request: &Request) -> Option<u32> {
     let bytes = match request {
-        // A copy that lands late must change nothing, and only these two objects are ever overwritten.
+        // A copy that lands late must change nothing, and these two objects are overwritten.
         Request::Put { key, .. } if key.ends_with("/OWNER") || key.ends_with("/BEAT") => return None,
         // A late copy would bring back a cluster document that was withdrawn.
         Request::Put { key, .. } if key.rsplit('/').nth(1) == Some("cluster") => return None,

@@ -1,0 +1,148 @@
+//! Tombstones in place of old cluster documents, and what each reader makes of them.
+
+use super::{Archive, DAY};
+use crate::{
+    TaskEvent,
+    format::{
+        documents::{Backup, ClusterDocument, Document, Retention},
+        layout::Name,
+    },
+    retention::Sweep,
+    store::PerMille,
+    testing::{INCARNATION, at, entries, layout, place},
+    verify::{Depth, Report, RowDecoder, Verifier},
+    write::{
+        audit::{Subject, Verdict},
+        publish::{Operation, Outcome},
+    },
+};
+use std::sync::Arc;
+use strata_base::{FeatureLevel, ShardId};
+
+fn key(number: u64) -> String {
+    layout().key(Name::Cluster(INCARNATION, number))
+}
+
+fn upgraded(days: u64) -> Archive {
+    let mut archive = Archive::of_days(days);
+    archive.newest.raise_level(FeatureLevel::DOCUMENT_TOMBSTONES);
+    archive.publish();
+    archive
+}
+
+/// Sweeps only cluster documents, after a sweep with this first document. Returns the number of requests.
+fn free(archive: &Archive, first_document: Option<u64>) -> usize {
+    let sweep = Sweep::new(place(), layout(), INCARNATION, &Retention::default()).with_documents(&archive.newest);
+    let mut sweep = sweep.after(&Retention { first_document, ..Retention::default() });
+    archive.serve(sweep.step(0, TaskEvent::Tick), |id, answered| sweep.step(0, TaskEvent::Answered { id, answered }))
+}
+
+fn whole(archive: &Archive) -> Vec<ClusterDocument> {
+    let all = (0..=archive.newest.number).map(|number| archive.world.bucket.peek(&key(number)).expect("every key stays"));
+    all.filter_map(|bytes| ClusterDocument::decode(&bytes).ok()).collect()
+}
+
+/// Verifies, and runs `meanwhile` after so many answers.
+fn verify(archive: &Archive, answers: u64, meanwhile: impl Fn()) -> Report {
+    let decoder = RowDecoder { hlc_of: |_| None, of_entry: |_| Vec::new(), of_frame: |_| None };
+    let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, decoder);
+    archive.serve(verifier.step(0, TaskEvent::Tick), |id, answered| {
+        if verifier.progress() == answers {
+            meanwhile();
+        }
+        verifier.step(0, TaskEvent::Answered { id, answered })
+    });
+    verifier.finished().expect("all is answered")
+}
+
+#[test]
+fn as_many_documents_stay_after_months_as_after_days_and_plans_cost_the_same() {
+    let [days, months] = [8, 120].map(|days| {
+        let archive = upgraded(days);
+        let requests = archive.check();
+        free(&archive, None);
+        assert_eq!(archive.check(), requests);
+        assert_eq!(free(&archive, Some(archive.newest.first_document())), 2, "the next sweep takes a probe and a list");
+        whole(&archive).len()
+    });
+    assert_eq!(days, months);
+}
+
+#[test]
+fn documents_are_freed_only_from_their_level_on_and_then_from_the_start() {
+    let mut archive = Archive::of_days(8);
+    archive.newest.raise_level(FeatureLevel(8));
+    assert_eq!(free(&archive, None), 0);
+    archive.newest.raise_level(FeatureLevel::DOCUMENT_TOMBSTONES);
+    free(&archive, Some(archive.newest.first_document()));
+    let left = whole(&archive);
+    assert_eq!([left[0].number, left[1].number], [0, archive.newest.first_document() - ClusterDocument::SPARED]);
+}
+
+#[test]
+fn the_documents_of_ended_tables_stay() {
+    let mut archive = upgraded(8);
+    archive.newest.settings.insert("endedTables".to_owned(), serde_json::json!({ "document": 5, "untilMs": 1 }));
+    free(&archive, None);
+    let left = whole(&archive);
+    assert!(left[5].number == 5 && left[6].number > 6);
+}
+
+#[test]
+fn tombstones_fence_volumes_of_every_age() {
+    let archive = upgraded(8);
+    let documents = whole(&archive);
+    free(&archive, None);
+    for agreed in documents.into_iter().filter(|document| document.number < archive.newest.number).map(Arc::new) {
+        let subject = Subject { at: at(1), agreed: agreed.clone(), is_published: true, last_object: None, ends: None, abandoned: None };
+        let mut audit = Operation::audit(subject);
+        archive.serve(audit.step(0, TaskEvent::Tick), |id, answered| audit.step(0, TaskEvent::Answered { id, answered }));
+        assert_eq!(audit.finished(), Some(&Outcome::Audited(agreed, Box::new(Verdict::Superseded))));
+    }
+}
+
+#[test]
+fn a_verification_accepts_only_the_tombstones_of_obsolete_documents() {
+    let archive = upgraded(8);
+    let before = verify(&archive, 0, || {});
+    free(&archive, None);
+    let after = verify(&archive, 0, || {});
+    assert!(after.damaged.is_empty() && after.missing.is_empty(), "{after:?}");
+    assert_eq!(after.unreferenced, before.unreferenced);
+
+    let needed = archive.newest.first_document();
+    archive.replace(Name::Cluster(INCARNATION, 5), None);
+    archive.world.put(Name::Cluster(INCARNATION, needed), ClusterDocument::TOMBSTONE.into());
+    assert_eq!(Vec::from_iter(verify(&archive, 0, || {}).damaged.into_keys()), [key(5), key(needed)]);
+    archive.check();
+}
+
+#[test]
+fn a_verification_accepts_documents_that_are_freed_while_it_runs() {
+    let mut archive = upgraded(8);
+    let known = archive.newest.number;
+    archive.run(DAY);
+    let later = Vec::from_iter(whole(&archive).into_iter().filter(|document| document.number > known));
+    later.iter().for_each(|document| archive.replace(Name::Cluster(INCARNATION, document.number), None));
+    let report = verify(&archive, 40, || {
+        later.iter().for_each(|document| archive.world.put(Name::Cluster(INCARNATION, document.number), document.encode()));
+        free(&archive, None);
+    });
+    assert!(report.damaged.is_empty() && whole(&archive)[1].number > 1, "{report:?}");
+}
+
+#[test]
+fn a_backup_is_known_to_precede_a_process_that_began_behind_the_tombstones() {
+    let mut archive = upgraded(8);
+    let (last, time_ms) = (archive.index, archive.index * 1_000);
+    let backup = Backup { name: "night".to_owned(), time_ms, checkpoints: [(ShardId(1), 8 * DAY - 1)].into(), ..Backup::default() };
+    archive.newest.retention.get_or_insert_default().record(&backup).expect("all that it needs is kept");
+    archive.publish();
+    archive.restart();
+    let life = archive.newest.lives[0].life;
+    archive.replace(Name::Log(INCARNATION, life, 0), Some("damaged"));
+    archive.world.put_log(1, life.0, 1, &[(1, 0, entries(last + 1, last + 1))]);
+    free(&archive, None);
+    let survey = archive.world.survey(PerMille::default(), 0);
+    assert_eq!(survey.incarnations[&at(1)].unharmed_until_ms.get(&life), Some(&time_ms));
+}
