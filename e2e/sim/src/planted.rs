@@ -200,6 +200,7 @@ impl Planted {
             AbsentRead,
             BackupLogRemoved,
             Mistake::BackupRecordStale,
+            Mistake::NeededDocumentFreed,
             Mistake::PinIgnored,
             BackupSegmentsRemoved,
             ArchivedAssumed,

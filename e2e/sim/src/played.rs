@@ -26,6 +26,8 @@ pub struct Counts {
     pub segment_uploads: (u64, u64),
     /// Requests to delete a log object of an earlier incarnation that succeeded.
     pub earlier_deletions: u64,
+    /// Requests to replace a cluster document with a tombstone.
+    pub freed_documents: u64,
     /// Backups of earlier incarnations that were restored at the end.
     pub earlier_backups: u64,
     /// Backups that were restored from an archive with an index of backups.

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     models::{
-        bucket::{START, layout, newest_document, plan_from},
+        bucket::{START, layout, newest_document, plan_from, without_retention},
         cluster::Cluster,
         dump::load,
     },
@@ -20,7 +20,6 @@ use std::{
 };
 use strata_archive::{
     format::{
-        documents::{ClusterDocument, Document},
         layout::Name,
         log_object::{self, LogPlace},
     },
@@ -88,7 +87,7 @@ pub(crate) fn check_earlier_backups(cx: &mut Context, cluster: &Cluster) -> Resu
     let Some(parent) = bucket.first.parent.as_ref().and_then(|parent| newest_document(store, parent.incarnation)) else { return Ok(()) };
     let untrimmed = store.undeleted();
     for key in untrimmed.keys().iter().filter(|key| matches!(layout().parse(key), Ok(Name::Cluster(of, _)) if of != parent.incarnation)) {
-        untrimmed.tamper(key, |bytes| Some(ClusterDocument { retention: None, ..ClusterDocument::decode(&bytes?).ok()? }.encode()));
+        untrimmed.tamper(key, without_retention);
     }
     for backup in parent.backups() {
         let whole = plan_from(&untrimmed, now_ms, Target::Named(backup.name.clone()));

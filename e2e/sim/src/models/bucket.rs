@@ -218,13 +218,18 @@ impl Bucket {
     pub(crate) fn plan_from_all(&self, now_ms: u64, target: Target) -> Result<Plan, PlanError> {
         let whole = self.store.inner().undeleted();
         for key in whole.keys().iter().filter(|key| matches!(layout().parse(key), Ok(Name::Cluster(..)))) {
-            whole.tamper(key, |bytes| {
-                let document = ClusterDocument::decode(&bytes?).ok()?;
-                Some(ClusterDocument { retention: None, ..document }.encode())
-            });
+            whole.tamper(key, without_retention);
         }
         plan_from(&whole, now_ms, target)
     }
+}
+
+/// A cluster document that keeps everything. A tombstone stays, and makes the planner list all lives.
+pub(crate) fn without_retention(bytes: Option<Bytes>) -> Option<Bytes> {
+    if bytes.as_deref() == Some(ClusterDocument::TOMBSTONE) {
+        return bytes;
+    }
+    Some(ClusterDocument { retention: None, ..ClusterDocument::decode(&bytes?).ok()? }.encode())
 }
 
 pub(crate) fn plan_from(store: &impl SimulatedObjects, now_ms: u64, target: Target) -> Result<Plan, PlanError> {

@@ -2,7 +2,10 @@
 
 use super::{observer::Connections, process};
 use crate::{
-    models::{bucket::layout, cluster::Cluster},
+    models::{
+        bucket::{layout, newest_document},
+        cluster::Cluster,
+    },
     runtime::{
         Context,
         action::{Action, Task},
@@ -13,7 +16,7 @@ use crate::{
 };
 use strata_archive::{
     Answered, Call,
-    format::layout::Name,
+    format::{documents::ClusterDocument, layout::Name},
     store::{Request, SimulatedObjects},
 };
 use strata_node::host::Event;
@@ -36,6 +39,7 @@ pub(crate) fn answer(cx: &mut Context, cluster: &mut Cluster, connections: &mut 
     if let Some(answered) = wrong_store_answers(cx, cluster, node, &call.request) {
         return cx.queue.after(delay, reply(answered));
     }
+    check_tombstone(cx, cluster, &call.request);
     // What a dead process asked for takes effect all the same.
     let step = Step::of_request(&call.request, &layout()).filter(|_| cluster.nodes[node].lives(life));
     let answer = |_: &mut Context, cluster: &mut Cluster, _: &mut _| Some(cluster.bucket.as_mut()?.answer(now_ms, &call.request));
@@ -55,6 +59,20 @@ pub(crate) fn answer(cx: &mut Context, cluster: &mut Cluster, connections: &mut 
     }
     cx.trace.note((node, call.request.key(), answer.result.is_ok()));
     cx.queue.after(delay + answer.after_ms * MILLI, reply(answer.result));
+}
+
+/// No cluster document that a restore reads becomes a tombstone.
+fn check_tombstone(cx: &mut Context, cluster: &Cluster, request: &Request) {
+    if let Request::Put { key, bytes, .. } = request
+        && *bytes == ClusterDocument::TOMBSTONE
+        && let Ok(Name::Cluster(incarnation, number)) = layout().parse(key)
+        && let Some(newest) = cluster.bucket.as_ref().and_then(|bucket| newest_document(bucket.store.inner(), incarnation))
+    {
+        cx.counts.freed_documents += 1;
+        if !(1..newest.first_document()).contains(&number) {
+            cx.fail(Check::Bucket.says(format!("{key} becomes a tombstone, although document {} needs it", newest.number)));
+        }
+    }
 }
 
 /// The answer of the wrong store, if the node asks that one. It must get no write.

@@ -272,6 +272,24 @@ fn the_backups_of_an_index_outlast_trims() -> Result<(), Failure> {
     check_runs(|seed| Some(draw(seed)).filter(|run| is_small(run) && fits(&run.options)), |of| of.indexed_backups > 0)
 }
 
+#[test]
+fn old_cluster_documents_are_freed_before_faults_and_a_restore() -> Result<(), Failure> {
+    let fits = |of: &Options| of.starts_at_newest_level && of.time_is_sound && !of.has_table && of.adds_archive_micros.is_none();
+    // Documents pile up for 45 s, and the last 15 s of the faults follow.
+    let age = |mut run: Run| {
+        let delay = 60_000_000 - run.options.trouble_micros;
+        (run.options.trouble_micros, run.options.retention_millis) = (60_000_000, Some(1_000));
+        run.faults.iter_mut().for_each(|timed| timed.at_micros += delay);
+        run.faults.retain(|timed| timed.at_micros >= 45_000_000);
+        run.losses.truncate(1);
+        run
+    };
+    check_runs(
+        |seed| Some(Run::by_operators(seed, true, None)).filter(|run| is_small(run) && fits(&run.options)).map(age),
+        |of| of.freed_documents > 0 && of.restores > 0,
+    )
+}
+
 /// Plays one run for each phase, each with another seed.
 fn check_setbacks(casualty: Casualty) -> Result<(), Failure> {
     use RestorePhase::{Claiming, Creating, Fetching, Joining, Published};
