@@ -60,7 +60,10 @@ impl Rows {
 /// The index behind which all of a shard's log is kept. An earlier entry may attach a segment that an entry detached which is gone.
 /// `oldest` is the index of the oldest checkpoint that is kept.
 pub(super) fn kept_after(found: &IncarnationSurvey, shard: ShardId, oldest: Option<u64>) -> u64 {
-    if found.is_expired() || found.newest().is_some_and(|newest| newest.has_ended(shard, newest.floor_ms())) {
+    // No restore reads a child that was given up. Retention deletes its segments, while the last log objects of a life keep its entries.
+    if found.is_expired()
+        || found.newest().is_some_and(|newest| newest.shard(shard).is_none() || newest.has_ended(shard, newest.floor_ms()))
+    {
         return u64::MAX;
     }
     let is_trimmed = found.newest().and_then(|newest| newest.retention.as_ref()).is_some_and(|kept| kept.checkpoints.contains_key(&shard));
@@ -70,8 +73,20 @@ pub(super) fn kept_after(found: &IncarnationSurvey, shard: ShardId, oldest: Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::format::layout::ObjectId;
+    use crate::{
+        format::layout::ObjectId,
+        store::PerMille,
+        testing::{World, at},
+    };
     use strata_base::IncarnationId;
+
+    #[test]
+    fn the_log_of_a_shard_that_no_document_names_needs_no_segment() {
+        let world = World::new(&[(1, None)]);
+        world.put_cluster(1, None, &[1], &[(1, None, Vec::new())]);
+        let survey = world.survey(PerMille::default(), 0);
+        assert_eq!([1, 2].map(|shard| kept_after(&survey.incarnations[&at(1)], ShardId(shard), None)), [0, u64::MAX]);
+    }
 
     #[test]
     fn a_segment_is_needed_until_both_halves_of_a_split_have_detached_it() {
