@@ -225,10 +225,15 @@ impl Source {
         join_all(numbers.map(|number| self.lives_in(found, number))).await.into_iter().flatten().flatten().collect()
     }
 
-    /// The lives in a document before the newest; none where it cannot be read.
+    /// The lives in a document before the newest; none where it is obsolete or cannot be read.
     async fn lives_in(&self, found: &IncarnationSurvey, number: u64) -> Option<BTreeSet<LifeId>> {
         if let Some(known) = found.clusters.get(&number) {
             return Some(known.life_ids());
+        }
+        // A tombstone would be read several times, and remembered as damaged.
+        let is_obsolete = found.newest().is_some_and(|newest| newest.obsolete_documents().contains(&number));
+        if is_obsolete && self.has_cluster(number).await {
+            return None;
         }
         let read = self.cluster(number).await;
         if matches!(read, Object::Absent) {

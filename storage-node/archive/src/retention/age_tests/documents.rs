@@ -19,6 +19,8 @@ use crate::{
 use std::sync::Arc;
 use strata_base::{FeatureLevel, ShardId};
 
+const DECODER: RowDecoder = RowDecoder { hlc_of: |_| None, of_entry: |_| Vec::new(), of_frame: |_| None };
+
 fn key(number: u64) -> String {
     layout().key(Name::Cluster(INCARNATION, number))
 }
@@ -44,8 +46,7 @@ fn whole(archive: &Archive) -> Vec<ClusterDocument> {
 
 /// Verifies, and runs `meanwhile` after so many answers.
 fn verify(archive: &Archive, answers: u64, meanwhile: impl Fn()) -> Report {
-    let decoder = RowDecoder { hlc_of: |_| None, of_entry: |_| Vec::new(), of_frame: |_| None };
-    let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, decoder);
+    let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, DECODER);
     archive.serve(verifier.step(0, TaskEvent::Tick), |id, answered| {
         if verifier.progress() == answers {
             meanwhile();
@@ -115,6 +116,18 @@ fn a_verification_accepts_only_the_tombstones_of_obsolete_documents() {
     archive.world.put(Name::Cluster(INCARNATION, needed), ClusterDocument::TOMBSTONE.into());
     assert_eq!(Vec::from_iter(verify(&archive, 0, || {}).damaged.into_keys()), [key(5), key(needed)]);
     archive.check();
+}
+
+#[test]
+fn tombstones_add_no_requests_to_a_verification() {
+    let archive = upgraded(8);
+    let requests = || {
+        let mut verifier = Verifier::new(place(), layout(), Depth::Sizes, DECODER);
+        archive.serve(verifier.step(0, TaskEvent::Tick), |id, answered| verifier.step(0, TaskEvent::Answered { id, answered }))
+    };
+    let before = requests();
+    free(&archive, None);
+    assert_eq!(requests(), before);
 }
 
 #[test]
