@@ -14,10 +14,11 @@ use crate::{
     decide::{add_archive, begin, status},
     life::{self, Life},
     observation::Observation,
-    origin,
+    origin, view,
 };
 use strata_crds::{ArchiveLocation, ArchiveStatus, ErrorClass, KVClusterStatus};
-use strata_node_api::{ClaimState, NodeState};
+use strata_node_api::ClaimState;
+use strata_planner::bootstrap::{self, Bootstrap, BootstrapWait, BucketFact};
 
 /// The store and the path of the spec.
 pub(super) fn declared(seen: &Observation) -> Option<ArchiveLocation> {
@@ -85,7 +86,8 @@ pub(super) fn tell_ignored(seen: &Observation, told: &mut KVClusterStatus) {
 
 /// Reports a location in the spec that has no effect, since no volume is left from which a new archive could begin.
 pub(in crate::decide) fn tell_ignored_after_loss(seen: &Observation, told: &mut KVClusterStatus) {
-    let is_lost = !seen.reports.is_empty() && seen.reports.values().all(|report| report.state == NodeState::Empty);
+    // A silent or quarantined pod may hold data, which the remedy could delete. Only without any does the choice wait for the bucket.
+    let is_lost = bootstrap::decide(&view::bootstrap_view(seen, BucketFact::Reading)) == Bootstrap::Wait(BootstrapWait::Reading);
     let Some(ArchiveLocation { object_store, path }) = kept(seen).filter(|_| is_lost) else { return };
     let message = format!(
         "the edited path or objectStoreRef of spec.archive is ignored, since a cluster without its volumes starts from {path} in the \

@@ -223,6 +223,9 @@ fn a_path_that_is_edited_after_a_total_loss_is_reported_with_its_remedy() {
         assert!(!is_told(&seen), "the volumes are there");
         lose_volumes(&mut seen);
         assert!(is_told(&seen));
+        let mut silent = seen.clone();
+        silent.reports.remove("orders-a-0");
+        assert!(!is_told(&silent), "a silent pod may have its volume");
         spec(&mut seen).path = None;
         assert!(!is_told(&seen));
     }
