@@ -282,24 +282,26 @@ impl Reviewer {
             for item in items {
                 ends_lost = !matches!(item, LogItem::Whole(..));
                 let LogItem::Whole(footer, _) = item else { continue };
-                if end == footer.at.seq {
+                // A stand-in is a loss that has its own date.
+                let is_stand_in = footer.runs.is_empty();
+                let dates_loss = is_stand_in || end < footer.at.seq;
+                if !dates_loss {
                     unread_from = footer.made;
                 }
                 let mut held = held.lock().await;
-                if self.is_needed(&footer) || (end < footer.at.seq && !self.pass_lost(end, made, &footer, &mut held, backups).await) {
+                if self.is_needed(&footer) || (dates_loss && !self.pass_lost(end, made, &footer, &mut held, backups).await) {
                     break 'log false;
                 }
-                end = footer.at.seq + 1;
-                // A stand-in is a loss that has its own date.
-                if let Some(before) = made.filter(|_| footer.runs.is_empty()) {
-                    let affected = held.affected(&self.source, backups, before, footer.made).await;
-                    affected.into_iter().for_each(|place| held.hold_lost(place, life, footer.at.seq..end));
-                    continue;
-                }
                 held.note(&self.source, backups, &footer).await;
-                made = Some(footer.made);
-                last.push_front(footer.at.seq);
-                last.truncate(ENDS_OBJECTS_READ as usize);
+                end = footer.at.seq + 1;
+                if !is_stand_in {
+                    made = Some(footer.made);
+                }
+                // The kept log must not begin here, or a record would name the loss without its date.
+                if !dates_loss {
+                    last.push_front(footer.at.seq);
+                    last.truncate(ENDS_OBJECTS_READ as usize);
+                }
             }
         };
         if is_read && ends_lost {
@@ -324,7 +326,7 @@ impl Reviewer {
     }
 
     /// Passes the unreadable objects from `from` up to `next`, unless that could hide a lost write from a restore. They hold no entry that is
-    /// later than `next`. `made_before` is the time of the object before them.
+    /// later than `next`, which may be the stand-in of the last. `made_before` is the time of the object before them.
     async fn pass_lost(&self, from: u64, made_before: Option<Hlc>, next: &Footer, held: &mut HeldLog, backups: &[Backup]) -> bool {
         let (key, effect) = (self.source.log_key(next.at.life, from), "the later log of its process stays");
         let shards = &self.subject.document.shards;

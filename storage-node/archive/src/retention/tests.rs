@@ -360,11 +360,13 @@ fn a_spared_backup_outlasts_the_cleanup_though_a_shard_was_idle_for_over_a_minut
 
 #[test]
 fn a_spared_backup_outlasts_the_cleanup_if_its_idle_shard_has_a_checkpoint_after_the_loss() {
-    let world = world(100, &[vec![25], vec![2, 90]]);
-    for seq in 25..100 {
-        world.bucket.tamper(&layout().key(Name::Log(INCARNATION, LifeId(1), seq)), |_| None);
+    for lost in [4, 24 - ENDS_OBJECTS_READ] {
+        let world = world(100, &[vec![25], vec![2, 90]]);
+        for seq in 25..100 {
+            world.bucket.tamper(&layout().key(Name::Log(INCARNATION, LifeId(1), seq)), |_| None);
+        }
+        check_loss_near_backup(world, lost, &[95_000], true);
     }
-    check_loss_near_backup(world, 4, &[95_000], true);
 }
 
 #[test]
