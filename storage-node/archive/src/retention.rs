@@ -26,6 +26,7 @@ mod index;
 mod obstacles;
 mod records;
 mod review;
+mod short;
 mod sweep;
 mod unnamed;
 

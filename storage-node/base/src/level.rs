@@ -15,7 +15,7 @@ use std::{fmt, str::FromStr};
 /// | 6 | change streams, and standbys |
 /// | 7 | the durable mark of the Raft log always counts |
 /// | 8 | backups as objects, new archives, trimming of earlier incarnations, pins on segments |
-/// | 9 | tombstones in place of old cluster documents |
+/// | 9 | tombstones in place of old cluster documents, marks on backups that may lack writes |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -68,6 +68,8 @@ impl FeatureLevel {
     pub const ENDED_TABLES: FeatureLevel = FeatureLevel(8);
     /// Retention replaces old cluster documents with tombstones, which older builds would report as damage.
     pub const DOCUMENT_TOMBSTONES: FeatureLevel = FeatureLevel(9);
+    /// The record of a backup may say that it may lack writes. Older builds refuse the field.
+    pub const SHORT_BACKUPS: FeatureLevel = FeatureLevel(9);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

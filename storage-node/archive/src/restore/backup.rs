@@ -126,9 +126,12 @@ impl Scope<'_> {
     }
 
     /// Whether the record may lack what was trimmed. If a list found it, it may be a replaced one, or that of a deleted backup, and then only
-    /// an entry behind the cut shows that the shard is whole.
+    /// an entry behind the cut shows that the shard is whole. The same goes for one that a review has marked.
     pub(super) fn may_be_outdated(&self, has_next_entry: bool) -> bool {
         let Some((own, found, backup)) = self.recorded() else { return false };
+        if backup.may_be_short && !has_next_entry {
+            return true;
+        }
         let Some(newest) = found.newest() else { return false };
         if !newest.retention.as_ref().is_some_and(|kept| kept.doubts().any(|doubt| doubt.id() == backup.id())) {
             return false;

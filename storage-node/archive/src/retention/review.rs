@@ -1,6 +1,10 @@
 //! How far an archive may be trimmed: reads checkpoints and the ends of log objects, each once in its life.
 
-use super::{held::HeldLog, obstacles::Obstacles};
+use super::{
+    held::HeldLog,
+    obstacles::Obstacles,
+    short::{self, OpenEnd},
+};
 use crate::{
     Call, Cut, Place, TaskEvent,
     format::{
@@ -116,6 +120,8 @@ struct Life {
     is_spent: bool,
     /// The objects that were not read are no older than this.
     unread_from: Hlc,
+    /// The first object that was not passed.
+    end: u64,
 }
 
 /// What a review needs of a cluster document.
@@ -151,10 +157,14 @@ impl Reviewer {
         self.source.read_index(&mut kept).await;
         kept.floor_ms = self.subject.floor_ms;
         self.source.read_records(&mut kept.backups).await;
-        let before = kept.backups.clone();
+        let (before, mut ends) = (kept.backups.clone(), vec![OpenEnd::UNKNOWN]);
         if self.obstacles.note_unread(&self.source, &before).is_none() && unknown.is_none_or(|ended| ended.until_ms <= kept.floor_ms) {
             self.source.pin_released(&kept, &mut self.subject.pinned).await;
-            self.trim(&mut kept).await;
+            ends = self.trim(&mut kept).await;
+        }
+        // A record that only a list has found may be outdated, and must not replace the one of an index that is put back.
+        if !kept.hides_backups() {
+            short::mark(&self.source, &self.subject, &ends, &before, &mut kept.backups).await;
         }
         let mut changed = Vec::new();
         for (backup, before) in kept.backups.iter_mut().zip(before) {
@@ -169,7 +179,8 @@ impl Reviewer {
         (kept, Some(self.subject.document))
     }
 
-    async fn trim(&mut self, kept: &mut Retention) {
+    /// Returns the ends of the lives that it has not read up to a seal.
+    async fn trim(&mut self, kept: &mut Retention) -> Vec<OpenEnd> {
         let (newest, mut held) = (&self.subject.document, HeldLog::default());
         let checkpoints = join_all(newest.shards.iter().map(|shard| self.old_checkpoints(shard)));
         let (documents, checkpoints) = join(self.documents(), checkpoints).await;
@@ -201,6 +212,10 @@ impl Reviewer {
         let is_passed = |pair: &&[Named]| pair[0].floor_ms < newest.floor_ms() && pair[0].lives.difference(&pair[1].lives).all(is_spent);
         let passed = documents.windows(2).take_while(is_passed).count() as u64;
         kept.first_document = Some(newest.first_document() + passed).filter(|first| *first > 0);
+
+        let seals: BTreeMap<LifeId, u64> = newest.seals().into_iter().map(|seal| (seal.life, seal.objects)).collect();
+        let open = logs.into_iter().filter(|(life, log)| seals.get(life).is_none_or(|objects| log.end < *objects));
+        open.map(|(life, log)| OpenEnd { sealed: seals.contains_key(&life).then_some(life), from: log.unread_from }).collect()
     }
 
     /// The cluster documents that count, in order. One that cannot be read is taken for its successor, plus all listed lives that no document names.
@@ -308,7 +323,7 @@ impl Reviewer {
             let key = self.source.log_key(life, end);
             self.obstacles.note(format!("{key} is damaged, and no later object tells its age, so the end of that log stays: put it back"));
         }
-        Life { kept: last.back().copied().unwrap_or(first), is_spent: is_read && !ends_lost, unread_from }
+        Life { kept: last.back().copied().unwrap_or(first), is_spent: is_read && !ends_lost, unread_from, end }
     }
 
     /// Whether a log object has an entry that no kept checkpoint holds, but for those of tables that ended before the floor.

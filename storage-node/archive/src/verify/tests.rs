@@ -209,6 +209,7 @@ fn record_backups(world: &World, times_ms: &[u64]) {
         namespace_uid: String::new(),
         checkpoints: [(ShardId(7), 0)].into(),
         log: BTreeMap::new(),
+        may_be_short: false,
         object: None,
     };
     let retention = Some(Retention { backups: times_ms.iter().copied().map(backup).collect(), ..Retention::default() });

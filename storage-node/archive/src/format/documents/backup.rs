@@ -32,6 +32,9 @@ pub struct Backup {
     /// The log objects that it needs among those before [`Retention::log`], as ascending ranges `[first, last]`. Reviews add to them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub log: BTreeMap<LifeId, Vec<(u64, u64)>>,
+    /// Whether it was refused or had a gap before a trim that may have hidden why. Written from feature level 9 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_be_short: bool,
     /// The object that holds the record, if it has one. Until that [is read](Backup::unread), only name, moment and namespace are known.
     #[serde(skip)]
     pub object: Option<ObjectId>,

@@ -1,0 +1,157 @@
+use super::*;
+use crate::{
+    Call, TaskEvent,
+    format::{
+        documents::{ClusterDocument, Document, Retention, Seal},
+        layout::Name,
+    },
+    limits::ENDS_OBJECTS_READ,
+    retention::{Review, Sweep},
+    store::SimulatedObjects,
+    testing::{INCARNATION, World, cut, entries, layout, place},
+};
+use strata_base::ShardId;
+
+/// The number of log objects of a life. Each has one entry, whose index is its second.
+const OBJECTS: u64 = ENDS_OBJECTS_READ + 4;
+
+/// The seconds of the backups. After a trim to `OBJECTS - 2`, the first kept object holds the last write of the first.
+const BACKUPS: [u64; 2] = [3, OBJECTS - 1];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Loss {
+    Missing,
+    Damaged,
+    StandIn,
+    SealedEnd,
+    UnsealedEnd,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outcome {
+    Whole,
+    RefusalOrGap,
+    SilentlyShort,
+}
+
+/// One shard, and a life that a second one has replaced. The first will suffer the loss.
+struct Archive {
+    world: World,
+    newest: ClusterDocument,
+    loss: Loss,
+}
+
+impl Archive {
+    fn new(level: FeatureLevel, loss: Loss, seconds: u64) -> Archive {
+        let world = World::new(&[(1, None)]);
+        world.put_cluster(1, None, &[1], &[(1, None, Vec::new())]);
+        (0..seconds).for_each(|nth| world.put_log(1, 1 + nth / OBJECTS, nth % OBJECTS, &[(1, 0, entries(nth + 1, nth + 1))]));
+        for (number, second) in (0..).zip([1, OBJECTS - 2, OBJECTS, 2 * OBJECTS]).filter(|(_, second)| *second <= seconds) {
+            world.put_checkpoint(1, 1, number, cut(0, second));
+        }
+        let first = world.bucket.peek(&layout().key(Name::Cluster(INCARNATION, 0))).expect("it was put");
+        let mut newest = ClusterDocument::decode(&first).expect("it is whole");
+        newest.raise_level(level);
+        newest.lives[0].life = LifeId(2);
+        if loss != Loss::UnsealedEnd {
+            newest.seal(&[Seal { life: LifeId(1), objects: OBJECTS }]);
+        }
+        let backup = |second: u64| {
+            let (time_ms, checkpoints) = (second * 1_000, [(ShardId(1), 0)].into());
+            Backup { name: second.to_string(), time_ms, recorded_ms: time_ms, checkpoints, ..Backup::default() }
+        };
+        let mut archive = Archive { world, newest, loss };
+        archive.publish(Retention { backups: BACKUPS.map(backup).into(), ..Retention::default() });
+        archive
+    }
+
+    fn publish(&mut self, kept: Retention) {
+        self.newest.number += 1;
+        self.newest.retention = Some(kept);
+        self.world.put(Name::Cluster(INCARNATION, self.newest.number), self.newest.encode());
+    }
+
+    fn lose(&self, seq: u64) {
+        let name = |seq: u64| Name::Log(INCARNATION, LifeId(1), seq);
+        let remove = |seq: u64| self.world.bucket.tamper(&layout().key(name(seq)), |_| None);
+        match self.loss {
+            Loss::Missing => remove(seq),
+            Loss::Damaged => self.world.put(name(seq), "damaged".into()),
+            Loss::StandIn => self.world.put_log_made(1, seq, (seq + 1) * 1_000, &[]),
+            Loss::SealedEnd | Loss::UnsealedEnd => (seq..OBJECTS).for_each(remove),
+        }
+    }
+
+    fn serve(&self, mut step: impl FnMut(TaskEvent) -> Vec<Call>) {
+        let mut calls = step(TaskEvent::Tick);
+        while let Some(Call { id, request, .. }) = calls.pop() {
+            calls.extend(step(TaskEvent::Answered { id, answered: self.world.bucket.answer(0, request).result }));
+        }
+    }
+
+    fn trim(&mut self, second: u64) {
+        let (document, floor_ms) = (self.newest.clone(), second * 1_000);
+        let mut review = Review::new(Subject { place: place(), layout: layout(), document, floor_ms, pinned: BTreeMap::new() });
+        self.serve(|event| review.step(0, event));
+        let kept = review.finished().expect("all is answered");
+        let mut sweep = Sweep::new(place(), layout(), INCARNATION, &kept);
+        self.publish(kept);
+        self.serve(|event| sweep.step(0, event));
+    }
+
+    fn outcomes(&self) -> [Outcome; 2] {
+        BACKUPS.map(|second| {
+            let (planned, _) = self.world.plan(Target::Named(second.to_string()), Options::default());
+            match planned.ok().filter(|plan| plan.shards[0].gap.is_none()) {
+                Some(plan) if plan.shards[0].cut.index == second => Outcome::Whole,
+                Some(_) => Outcome::SilentlyShort,
+                None => Outcome::RefusalOrGap,
+            }
+        })
+    }
+}
+
+/// Returns how often a backup was refused or had a gap before a trim.
+fn check(loss: Loss, seq: u64, seconds: u64) -> usize {
+    let (early, late, mut noticed) = (OBJECTS - 2, OBJECTS, 0);
+    for (floor_before, floors_after) in [(None, vec![]), (None, vec![early, late]), (Some(early), vec![]), (Some(late), vec![])] {
+        let mut archive = Archive::new(FeatureLevel::SHORT_BACKUPS, loss, seconds);
+        if let Some(floor) = floor_before {
+            archive.trim(floor);
+        }
+        archive.lose(seq);
+        let mut before = archive.outcomes();
+        // It takes two trims until a life counts no more.
+        for floor in floors_after.iter().copied().chain([2 * OBJECTS, 2 * OBJECTS + 1]) {
+            archive.trim(floor);
+            let after = archive.outcomes();
+            let case = format!("{loss:?} at {seq} of {seconds}, between {floor_before:?} and {floors_after:?}, at floor {floor}");
+            for (was, is) in before.into_iter().zip(after) {
+                assert!(is != Outcome::SilentlyShort || was == is, "{case}: {before:?} became {after:?}");
+                noticed += usize::from(was == Outcome::RefusalOrGap);
+            }
+            assert!(seq <= BACKUPS[0] + 1 || after[0] == Outcome::Whole, "{case}: the loss is later than the first backup");
+            before = after;
+        }
+    }
+    noticed
+}
+
+#[test]
+fn no_trim_makes_a_backup_restore_short_in_silence() {
+    for loss in [Loss::Missing, Loss::Damaged, Loss::StandIn, Loss::SealedEnd, Loss::UnsealedEnd] {
+        // The second life is idle, or continues the shard.
+        let noticed: usize = (0..OBJECTS).map(|seq| check(loss, seq, OBJECTS) + check(loss, seq, 2 * OBJECTS)).sum();
+        assert!(noticed > 0, "{loss:?}");
+    }
+}
+
+#[test]
+fn only_a_harmed_backup_is_marked_and_only_where_all_builds_can_read_that() {
+    for (level, marks) in [(FeatureLevel::BACKUP_OBJECTS, 0), (FeatureLevel::SHORT_BACKUPS, 1)] {
+        let mut archive = Archive::new(level, Loss::SealedEnd, OBJECTS);
+        archive.lose(10);
+        archive.trim(OBJECTS);
+        assert_eq!(String::from_utf8_lossy(&archive.newest.encode()).matches("\"mayBeShort\"").count(), marks, "this is a stored format");
+    }
+}
