@@ -19,7 +19,7 @@ use std::{
     ffi::CStr,
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError, atomic::AtomicBool},
+    sync::{Arc, Mutex, PoisonError},
 };
 use strata_base::ShardId;
 
@@ -43,7 +43,7 @@ mod remains;
 mod scrub;
 mod sorted;
 
-use compaction::deferral;
+use compaction::deferral::{self, Deferral};
 use damage::Damage;
 use large_rows::{LargeRows, Turn};
 use memory::SharedMemory;
@@ -157,7 +157,8 @@ impl RocksTabletStore {
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
         let mut tablet = RocksTablet::new(db, write_options, path, is_temporary, attachment);
-        (tablet.damage, tablet.defers_compactions) = (damage, defers_compactions.into());
+        tablet.damage = damage;
+        tablet.deferral = Mutex::new(if defers_compactions { Deferral::Deferred } else { Deferral::None });
         tablet.large_rows = LargeRows::load(&tablet, self.memory.read_gate.clone());
         tablet.memtables = Some(self.memory.memtables.clone());
         let tablet = Arc::new(tablet);
@@ -213,7 +214,7 @@ struct RocksTablet {
     blob_collection: Mutex<blob_garbage::Collection>,
     space: reclaim::SpaceState,
     rewrites_deferred: RewritesDeferred,
-    defers_compactions: AtomicBool,
+    deferral: Mutex<Deferral>,
     damage: Arc<Damage>,
     large_rows: LargeRows,
 }
@@ -248,7 +249,7 @@ impl RocksTablet {
             blob_collection: Mutex::default(),
             space: reclaim::SpaceState::new(),
             rewrites_deferred: RewritesDeferred::default(),
-            defers_compactions: AtomicBool::new(false),
+            deferral: Mutex::default(),
             damage: Arc::default(),
             large_rows: LargeRows::default(),
         }
@@ -447,6 +448,7 @@ impl Tablet for RocksTablet {
         let compact = |(family, from, to)| self.db.suggest_compact_range_cf(self.family(family), Some(from), Some(to));
         // A failed flush costs the tablet. The regular compaction of tombstones tries this again, and reports it.
         let _best_effort = self.switch_blob_garbage_collection();
+        let _retried_by_next_flush = self.end_catching_up();
         deleted.into_iter().try_for_each(compact).map_err(EngineError::failed("cannot compact a tablet"))
     }
 

@@ -72,8 +72,8 @@ impl Replayer {
     /// Does [`seal`], and lets the tablet compact as usual.
     pub(super) fn seal(&self, shard: ShardId, tablet: &Arc<dyn Tablet>) -> Result<(), String> {
         self.release(shard);
-        defer_compactions(tablet.as_ref(), false)?;
-        seal(tablet)
+        seal(tablet)?;
+        defer_compactions(tablet.as_ref(), false)
     }
 
     /// Lets go of a shard's tablet, which is about to be sealed or replaced.

@@ -4,15 +4,32 @@
 use super::RocksTablet;
 use crate::{EngineError, tablet::TabletFamily};
 use rocksdb::Options;
-use std::{fs, path::PathBuf, sync::atomic::Ordering};
+use std::{fs, path::PathBuf, sync::PoisonError};
 
 /// A smaller checkpoint is compacted in less time than it takes to change its options.
 const DEFERRED_BYTES_MIN: u64 = 4 << 20;
 
-/// The files in level 0 that start a compaction, and those that slow writers down.
-fn level_zero_triggers(is_deferred: bool) -> (i32, i32) {
-    // The others are RocksDB's defaults. A tablet that begins to serve has room for a few flushes before its writers are slowed.
-    if is_deferred { (16, 28) } else { (4, 20) }
+/// How many files may gather in level 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(in crate::tablet::rocks) enum Deferral {
+    #[default]
+    None,
+    /// There is room for the flushes of a long replay, even with a small write buffer.
+    Deferred,
+    /// Compactions run again. All restored tablets queue for them, so writers do not wait for the files that have gathered.
+    CatchingUp,
+}
+
+impl Deferral {
+    /// The files that start a compaction, that slow writers down, and that stop them.
+    fn triggers(self) -> [i32; 3] {
+        match self {
+            // RocksDB's defaults.
+            Deferral::None => [4, 20, 36],
+            Deferral::Deferred => [64, 96, 112],
+            Deferral::CatchingUp => [4, 96, 112],
+        }
+    }
 }
 
 /// Whether a tablet of these files opens with its compactions deferred.
@@ -22,19 +39,47 @@ pub(in crate::tablet::rocks) fn is_worth_it(files: &[(PathBuf, String)]) -> bool
 
 /// RocksDB starts the compactions that are due while it opens.
 pub(in crate::tablet::rocks) fn defer_from_start(options: &mut Options) {
-    let (compaction, slowdown) = level_zero_triggers(true);
+    let [compaction, slowdown, stop] = Deferral::Deferred.triggers();
     options.set_level_zero_file_num_compaction_trigger(compaction);
     options.set_level_zero_slowdown_writes_trigger(slowdown);
+    options.set_level_zero_stop_writes_trigger(stop);
 }
 
 impl RocksTablet {
     pub(in crate::tablet::rocks) fn set_deferral(&self, is_deferred: bool) -> Result<(), EngineError> {
-        if self.defers_compactions.swap(is_deferred, Ordering::Relaxed) == is_deferred {
-            return Ok(());
+        self.change_deferral(|now| match now {
+            _ if is_deferred => Deferral::Deferred,
+            Deferral::Deferred | Deferral::CatchingUp if self.is_behind() => Deferral::CatchingUp,
+            _ => Deferral::None,
+        })
+    }
+
+    /// Brings back the usual limits for writers, once compactions have caught up.
+    pub(in crate::tablet::rocks) fn end_catching_up(&self) -> Result<(), EngineError> {
+        self.change_deferral(|now| if now == Deferral::CatchingUp && !self.is_behind() { Deferral::None } else { now })
+    }
+
+    /// Whether level 0 is over halfway to the usual slowdown.
+    fn is_behind(&self) -> bool {
+        let [_, slowdown, _] = Deferral::None.triggers();
+        let files = |family| self.db.property_int_value_cf(self.family(family), "rocksdb.num-files-at-level0").ok().flatten();
+        TabletFamily::ALL.into_iter().filter_map(files).any(|files| 2 * files > u64::from(slowdown.unsigned_abs()))
+    }
+
+    fn change_deferral(&self, next: impl FnOnce(Deferral) -> Deferral) -> Result<(), EngineError> {
+        let mut deferral = self.deferral.lock().unwrap_or_else(PoisonError::into_inner);
+        let next = next(*deferral);
+        if next != *deferral {
+            let [compaction, slowdown, stop] = next.triggers().map(|files| files.to_string());
+            let options = [
+                ("level0_file_num_compaction_trigger", compaction.as_str()),
+                ("level0_slowdown_writes_trigger", slowdown.as_str()),
+                ("level0_stop_writes_trigger", stop.as_str()),
+            ];
+            let set = |family| self.db.set_options_cf(self.family(family), &options);
+            TabletFamily::ALL.into_iter().try_for_each(set).map_err(EngineError::failed("cannot configure a tablet"))?;
+            *deferral = next;
         }
-        let [compaction, slowdown] = <[i32; 2]>::from(level_zero_triggers(is_deferred)).map(|files| files.to_string());
-        let options = [("level0_file_num_compaction_trigger", compaction.as_str()), ("level0_slowdown_writes_trigger", slowdown.as_str())];
-        let set = |family| self.db.set_options_cf(self.family(family), &options);
-        TabletFamily::ALL.into_iter().try_for_each(set).map_err(EngineError::failed("cannot configure a tablet"))
+        Ok(())
     }
 }

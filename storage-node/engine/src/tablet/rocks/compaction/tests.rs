@@ -182,7 +182,11 @@ fn a_restored_tablet_compacts_only_once_its_replay_has_ended() {
             .filter(|file| file.level == 0 && file.column_family_name == TabletFamily::Meta.name())
             .count()
     };
-    assert_eq!(level_zero_files(), 6);
+    (0..34).for_each(|row| put(restored.as_ref(), row..row + 1));
+    assert_eq!(level_zero_files(), 40);
     restored.defer_compactions(false).expect("it compacts");
+    assert!(!restored.is_stalled(), "writers do not wait for the files of the replay");
     assert_eq!(level_zero_files(), 0);
+    restored.flush().expect("it flushes");
+    assert_eq!(*only_tablet(&target).deferral.lock().expect("nobody has panicked"), deferral::Deferral::None);
 }
