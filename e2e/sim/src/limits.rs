@@ -54,7 +54,7 @@ pub(crate) const RATES_PERCENT: RangeInclusive<u64> = 90..=110;
 
 /// The longest and the shortest time within which things break, in microseconds. A schedule that was made smaller may be shorter than what seeds
 /// draw.
-pub(crate) const TROUBLE_MICROS: RangeInclusive<u64> = 1..=60 * SECOND;
+pub(crate) const TROUBLE_MICROS: RangeInclusive<u64> = 1..=150 * SECOND;
 
 /// The size of a part of an upload or of a ranged read, in bytes: shorter ones ask the store for nothing else any more.
 pub(crate) const PART_BYTES: RangeInclusive<u64> = 64..=8 << 20;

@@ -5,7 +5,8 @@
 use super::{judge, played};
 use strata_e2e::{failure::Failure, say::say};
 use strata_sim::{
-    Amnesia, Casualty, Counts, Disaster, Fault, Loss, Mishap, Options, RestorePhase, RestoreStage, Run, Setback, SplitStage, Work,
+    Amnesia, Casualty, Counts, Disaster, Fault, Loss, Mishap, Options, RestorePhase, RestoreStage, Run, Setback, SplitStage, StoreTrouble,
+    Work,
 };
 
 /// Number of runs of a family that are always played.
@@ -275,12 +276,13 @@ fn the_backups_of_an_index_outlast_trims() -> Result<(), Failure> {
 #[test]
 fn old_cluster_documents_are_freed_before_faults_and_a_restore() -> Result<(), Failure> {
     let fits = |of: &Options| of.starts_at_newest_level && of.time_is_sound && !of.has_table && of.adds_archive_micros.is_none();
-    // Documents pile up for 45 s, and the last 15 s of the faults follow.
+    // A sound store allows a trim every few seconds. Documents pile up for 135 s, and the last 15 s of the faults follow.
     let age = |mut run: Run| {
-        let delay = 60_000_000 - run.options.trouble_micros;
-        (run.options.trouble_micros, run.options.retention_millis) = (60_000_000, Some(1_000));
+        let delay = 150_000_000 - run.options.trouble_micros;
+        (run.options.trouble_micros, run.options.retention_millis) = (150_000_000, Some(1_000));
+        (run.options.store, run.options.clients) = (Some(StoreTrouble::default()), 2);
         run.faults.iter_mut().for_each(|timed| timed.at_micros += delay);
-        run.faults.retain(|timed| timed.at_micros >= 45_000_000);
+        run.faults.retain(|timed| timed.at_micros >= 135_000_000);
         run.losses.truncate(1);
         run
     };
