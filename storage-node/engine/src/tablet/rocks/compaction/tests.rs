@@ -1,8 +1,12 @@
 use super::*;
 use crate::tablet::{RocksSettings, TabletChange, TabletDigest, TabletStore};
 use bytes::Bytes;
-use rocksdb::{BlockBasedOptions, PerfContext, PerfMetric, PerfStatsLevel, WaitForCompactOptions, perf::set_perf_stats};
-use std::ops::Range;
+use rocksdb::{
+    BlockBasedOptions, PerfContext, PerfMetric, PerfStatsLevel, WaitForCompactOptions,
+    event_listener::{CompactionJobInfo, EventListener},
+    perf::set_perf_stats,
+};
+use std::{ops::Range, sync::Mutex};
 use strata_base::ShardId;
 
 /// The cache is a tenth of the filters of [`ROWS`] rows.
@@ -189,4 +193,43 @@ fn a_restored_tablet_compacts_only_once_its_replay_has_ended() {
     assert_eq!(level_zero_files(), 0);
     restored.flush().expect("it flushes");
     assert_eq!(*only_tablet(&target).deferral.lock().expect("nobody has panicked"), deferral::Deferral::None);
+}
+
+/// Compactions wait while this is locked, as they do behind those of other tablets.
+struct CompactionGate(Arc<Mutex<()>>);
+
+impl EventListener for CompactionGate {
+    fn on_compaction_begin(&self, _: &CompactionJobInfo) {
+        drop(self.0.lock());
+    }
+}
+
+#[test]
+fn the_files_of_a_replay_stall_no_write_after_a_restart_or_a_split() {
+    for is_restart in [true, false] {
+        let (folder, gate) = (tempfile::tempdir().expect("a folder"), Arc::new(Mutex::new(())));
+        let [before, mut after] = [(); 2].map(|()| RocksTabletStore::new(folder.path(), SETTINGS).expect("a store"));
+        after.options.add_event_listener(CompactionGate(gate.clone()));
+        let restored = before.create(SHARD, 1).expect("a tablet");
+        restored.defer_compactions(true).expect("it defers");
+        (0..40).for_each(|_| put(restored.as_ref(), 0..10));
+
+        let closed = gate.lock().expect("nobody has panicked");
+        let opened = if is_restart {
+            drop(restored);
+            after.open(SHARD, 1)
+        } else {
+            after.adopt(ShardId(2), 1, &restored)
+        };
+        let opened = opened.expect("it opens");
+        let is_stalled = opened.is_stalled();
+        // A tablet cannot close while its compaction waits, so a failed assertion would hang.
+        drop(closed);
+        assert!(!is_stalled, "restart: {is_restart}");
+
+        let tablet = only_tablet(&after);
+        tablet.db.wait_for_compact(&WaitForCompactOptions::default()).expect("compactions end");
+        put(opened.as_ref(), 0..10);
+        assert_eq!(*tablet.deferral.lock().expect("nobody has panicked"), deferral::Deferral::None);
+    }
 }
