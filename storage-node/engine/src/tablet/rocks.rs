@@ -159,6 +159,10 @@ impl RocksTabletStore {
         let mut tablet = RocksTablet::new(db, write_options, path, is_temporary, attachment);
         tablet.damage = damage;
         tablet.deferral = Mutex::new(if defers_compactions { Deferral::Deferred } else { Deferral::None });
+        if tablet.attachment.is_none() {
+            // With the usual limits the tablet only stalls for a while, which is no reason to refuse it.
+            let _best_effort = tablet.begin_catching_up();
+        }
         tablet.large_rows = LargeRows::load(&tablet, self.memory.read_gate.clone());
         tablet.memtables = Some(self.memory.memtables.clone());
         let tablet = Arc::new(tablet);

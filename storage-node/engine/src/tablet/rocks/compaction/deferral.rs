@@ -54,6 +54,12 @@ impl RocksTablet {
         })
     }
 
+    /// Allows for the files that a tablet was opened with: a restart, a split or a snapshot may come right after a replay. With the usual
+    /// limits its next flush would wait for a compaction, on the thread that flushes and makes all tablets of the node.
+    pub(in crate::tablet::rocks) fn begin_catching_up(&self) -> Result<(), EngineError> {
+        self.change_deferral(|now| if now == Deferral::None && self.is_behind() { Deferral::CatchingUp } else { now })
+    }
+
     /// Brings back the usual limits for writers, once compactions have caught up.
     pub(in crate::tablet::rocks) fn end_catching_up(&self) -> Result<(), EngineError> {
         self.change_deferral(|now| if now == Deferral::CatchingUp && !self.is_behind() { Deferral::None } else { now })
