@@ -8,7 +8,7 @@ use crate::{
         layout::Name,
     },
     retention::Sweep,
-    store::PerMille,
+    store::{ErrorClass, FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
     testing::{INCARNATION, at, entries, layout, place},
     verify::{Depth, Report, RowDecoder, Verifier},
     write::{
@@ -32,11 +32,41 @@ fn upgraded(days: u64) -> Archive {
     archive
 }
 
-/// Sweeps only cluster documents, after a sweep with this first document. Returns the number of requests.
-fn free(archive: &Archive, first_document: Option<u64>) -> usize {
+/// A sweep of only cluster documents, after a sweep with this first document.
+fn sweep_after(archive: &Archive, first_document: Option<u64>) -> Sweep {
     let sweep = Sweep::new(place(), layout(), INCARNATION, &Retention::default()).with_documents(&archive.newest);
-    let mut sweep = sweep.after(&Retention { first_document, ..Retention::default() });
+    sweep.after(&Retention { first_document, ..Retention::default() })
+}
+
+/// Runs such a sweep. Returns the number of requests.
+fn free(archive: &Archive, first_document: Option<u64>) -> usize {
+    let mut sweep = sweep_after(archive, first_document);
     archive.serve(sweep.step(0, TaskEvent::Tick), |id, answered| sweep.step(0, TaskEvent::Answered { id, answered }))
+}
+
+/// Runs a sweep against a store that denies access from the request `denied_from` on. Returns why the sweep was given up, if it was.
+fn run_failing(mut sweep: Sweep, store: &FaultyObjects<MemoryObjects>, denied_from: Option<u64>) -> Option<ErrorClass> {
+    let mut requests = 0;
+    for now_ms in (0..100_000_000).step_by(1_000) {
+        let mut calls = sweep.step(now_ms, TaskEvent::Tick);
+        while let Some(call) = calls.pop() {
+            store.set_outage(denied_from.is_some_and(|from| from <= requests).then_some(ErrorClass::AccessDenied));
+            requests += 1;
+            calls.extend(sweep.step(now_ms, TaskEvent::Answered { id: call.id, answered: store.answer(now_ms, call.request).result }));
+        }
+        if sweep.finished().is_some() {
+            return sweep.failure().map(|error| error.class);
+        }
+    }
+    panic!("a sweep ends: {:?}", sweep.problem())
+}
+
+/// The numbers of the tombstones in a copy of the bucket. All other documents must be unchanged.
+fn tombstones(archive: &Archive, copy: &MemoryObjects) -> Vec<u64> {
+    let changed =
+        Vec::from_iter((0..=archive.newest.number).filter(|number| copy.peek(&key(*number)) != archive.world.bucket.peek(&key(*number))));
+    assert!(changed.iter().all(|number| copy.peek(&key(*number)).as_deref() == Some(ClusterDocument::TOMBSTONE)));
+    changed
 }
 
 fn whole(archive: &Archive) -> Vec<ClusterDocument> {
@@ -78,6 +108,52 @@ fn documents_are_freed_only_from_their_level_on_and_then_from_the_start() {
     free(&archive, Some(archive.newest.first_document()));
     let left = whole(&archive);
     assert_eq!([left[0].number, left[1].number], [0, archive.newest.first_document() - ClusterDocument::SPARED]);
+}
+
+#[test]
+fn a_failing_store_gets_the_same_tombstones() {
+    let archive = upgraded(8);
+    let faults =
+        PerMille { internal: 100, throttled: 100, timeout_without_effect: 100, timeout_with_effect: 100, late: 100, ..PerMille::default() };
+    for seed in 0..20 {
+        // The list of the first sweep ends early, which the second one must notice.
+        let store = FaultyObjects::new(archive.world.bucket.fork(), PerMille { lagging: 500, ..faults }, seed);
+        assert_eq!(run_failing(sweep_after(&archive, None), &store, None), None);
+        store.set_faults(faults);
+        assert_eq!(run_failing(sweep_after(&archive, Some(archive.newest.first_document())), &store, None), None);
+        // Late writes land before this request.
+        let _answer = store.answer(u64::MAX, Request::Head { key: key(0) });
+        assert!(store.injected() > 0);
+        assert_eq!(tombstones(&archive, store.inner()), Vec::from_iter(archive.newest.obsolete_documents()), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_sweep_reports_denied_tombstones_and_the_next_one_writes_them() {
+    let archive = upgraded(8);
+    let obsolete = Vec::from_iter(archive.newest.obsolete_documents());
+    let store = FaultyObjects::new(archive.world.bucket.fork(), PerMille::default(), 0);
+    assert_eq!(run_failing(sweep_after(&archive, None), &store, Some(10)), Some(ErrorClass::AccessDenied));
+    assert!((1..obsolete.len()).contains(&tombstones(&archive, store.inner()).len()));
+    assert_eq!(run_failing(sweep_after(&archive, None), &store, None), None);
+    assert_eq!(tombstones(&archive, store.inner()), obsolete);
+}
+
+#[test]
+fn documents_stay_while_a_backup_needs_the_last_log_objects_of_an_ended_process() {
+    let mut archive = upgraded(2);
+    let time_ms = (archive.index - 1) * 1_000;
+    let backup = Backup { name: "night".to_owned(), time_ms, checkpoints: [(ShardId(1), 2 * DAY - 2)].into(), ..Backup::default() };
+    archive.newest.retention.get_or_insert_default().record(&backup).expect("all that it needs is kept");
+    archive.publish();
+    let last_named_in = archive.newest.number;
+    archive.restart();
+    archive.run(8 * DAY);
+    assert_eq!(archive.newest.first_document(), last_named_in);
+
+    archive.newest.retention.get_or_insert_default().backups.clear();
+    archive.run(1);
+    assert!(archive.newest.obsolete_documents().contains(&last_named_in));
 }
 
 #[test]
