@@ -14,6 +14,7 @@ mod twins;
 
 use crate::{
     faults,
+    models::bucket::newest_document,
     planted::Planted,
     played::{Counts, Played, StreamCounts},
     runtime::Context,
@@ -22,7 +23,7 @@ use crate::{
         run::Run,
     },
     simulation::Simulation,
-    time::{MILLI, SECOND},
+    time::{EPOCH_MILLIS, MILLI, SECOND},
     violation::{Check, Violation},
 };
 use std::{
@@ -55,6 +56,7 @@ fn play(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
     faults::schedule(&mut sim.cx, run.faults.clone());
     let faults_end = sim.cx.options.trouble_micros;
     sim.run_to(faults_end)?;
+    note_retention(sim);
     if sim.cx.options.is_lost_amid && !run.losses.is_empty() {
         sim.workloads.clients.close_with(Vec::new());
         total_loss::play(sim, &run.losses)?;
@@ -78,6 +80,14 @@ fn play(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
     }
     sim.inspect();
     sim.cx.verdict().and_then(|()| twins::play(sim, run))
+}
+
+/// Notes how far retention has come, for the summary.
+fn note_retention(sim: &mut Simulation) {
+    if let Some(newest) = sim.cluster.bucket.as_ref().and_then(|bucket| newest_document(bucket.store.inner(), bucket.first.incarnation)) {
+        sim.cx.counts.needed_documents = (newest.first_document(), newest.number);
+        sim.cx.counts.floor_millis = newest.floor_ms().saturating_sub(EPOCH_MILLIS);
+    }
 }
 
 fn play_to_the_end(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
@@ -129,6 +139,10 @@ fn played(Simulation { cx, cluster, workloads, checkers, .. }: Simulation) -> Pl
     if cx.options.streams.is_some() {
         let StreamCounts { events, bucket_reads, mirrored, switchovers, .. } = counts.streams;
         summary += &format!("; {events} events, {bucket_reads} reads of history, {mirrored} mirrored, {switchovers} switchovers");
+    }
+    if cx.options.retention_millis.is_some() {
+        let Counts { floor_millis, needed_documents: (first, newest), freed_documents, .. } = counts;
+        summary += &format!("; floor at {floor_millis} ms, documents {first} to {newest} needed, {freed_documents} freed");
     }
     Played { trace: cx.trace.hash(), history: ledger.history, summary, counts, ends: cx.ends }
 }

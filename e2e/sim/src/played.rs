@@ -28,6 +28,10 @@ pub struct Counts {
     pub earlier_deletions: u64,
     /// Requests to replace a cluster document with a tombstone.
     pub freed_documents: u64,
+    /// When the faults ended: the first cluster document whose processes count, and the newest one.
+    pub needed_documents: (u64, u64),
+    /// The floor of that newest document, in milliseconds since the run began.
+    pub floor_millis: u64,
     /// Backups of earlier incarnations that were restored at the end.
     pub earlier_backups: u64,
     /// Backups that were restored from an archive with an index of backups.
