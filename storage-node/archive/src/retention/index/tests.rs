@@ -216,6 +216,24 @@ fn an_outdated_record_that_a_list_has_missed_is_planned_with_a_gap() {
 }
 
 #[test]
+fn doubts_outlast_the_loss_of_a_second_index() {
+    let mut leader = Leader::with_backups(100);
+    leader.trim(290_000);
+    leader.world.bucket.tamper(&leader.index_key(), |_| None);
+    leader.change(|kept| kept.backups.retain(|backup| !backup.is_placeholder()));
+    // This gives a few of the doubted backups new records.
+    leader.record(100..105);
+    leader.trim(310_000);
+    let doubts = |leader: &Leader| -> BTreeSet<u64> {
+        let kept = leader.expanded().retention.expect("it has backups");
+        kept.doubts().map(|doubt| doubt.time_ms).collect()
+    };
+    let before = doubts(&leader);
+    leader.world.bucket.tamper(&leader.index_key(), |_| None);
+    assert!(!before.is_empty() && before.is_subset(&doubts(&leader)));
+}
+
+#[test]
 fn the_verifier_names_a_lost_index_and_lists_its_backups() {
     let leader = Leader::with_backups(64);
     for lost in [None, Some(leader.index_key())] {

@@ -89,9 +89,37 @@ impl Archive {
         }
     }
 
-    fn trim(&mut self, second: u64) {
+    /// Starts the next life, and seals an earlier one.
+    fn restart(&mut self, sealed: u64, objects: u64) {
+        self.newest.lives[0].life.0 += 1;
+        self.newest.seal(&[Seal { life: LifeId(sealed), objects }]);
+        self.publish(self.newest.retention.clone().unwrap_or_default());
+    }
+
+    fn review(&self, second: u64) -> Review {
         let (document, floor_ms) = (self.newest.clone(), second * 1_000);
-        let mut review = Review::new(Subject { place: place(), layout: layout(), document, floor_ms, pinned: BTreeMap::new() });
+        Review::new(Subject { place: place(), layout: layout(), document, floor_ms, pinned: BTreeMap::new() })
+    }
+
+    /// Trims while an object is missing, and then puts it back.
+    fn trim_without(&mut self, name: Name, second: u64) {
+        let bytes = self.world.bucket.peek(&layout().key(name)).expect("it was put");
+        self.world.bucket.tamper(&layout().key(name), |_| None);
+        self.trim(second);
+        self.world.put(name, bytes);
+    }
+
+    /// Checks that only the second backup is known to be harmed, now and after each further trim.
+    #[track_caller]
+    fn check_stays_noticed(&mut self) {
+        for floor in 2 * OBJECTS..2 * OBJECTS + 4 {
+            assert_eq!(self.outcomes(), [Outcome::Whole, Outcome::RefusalOrGap], "{:?} before floor {floor}", self.loss);
+            self.trim(floor);
+        }
+    }
+
+    fn trim(&mut self, second: u64) {
+        let mut review = self.review(second);
         self.serve(|event| review.step(0, event));
         let kept = review.finished().expect("all is answered");
         let mut sweep = Sweep::new(place(), layout(), INCARNATION, &kept);
@@ -154,4 +182,96 @@ fn only_a_harmed_backup_is_marked_and_only_where_all_builds_can_read_that() {
         archive.trim(OBJECTS);
         assert_eq!(String::from_utf8_lossy(&archive.newest.encode()).matches("\"mayBeShort\"").count(), marks, "this is a stored format");
     }
+}
+
+#[test]
+fn a_shard_whose_only_writes_were_in_a_lost_sealed_end_has_a_gap() {
+    let mut archive = Archive::new(FeatureLevel::SHORT_BACKUPS, Loss::SealedEnd, OBJECTS);
+    archive.trim(OBJECTS - 2);
+    archive.lose(OBJECTS - 2);
+    archive.check_stays_noticed();
+}
+
+#[test]
+fn a_lost_log_is_no_gap_if_its_process_began_after_the_backup() {
+    for (lost, outcome) in [(2, Outcome::RefusalOrGap), (3, Outcome::Whole)] {
+        let mut archive = Archive::new(FeatureLevel::SHORT_BACKUPS, Loss::UnsealedEnd, BACKUPS[1]);
+        archive.restart(1, BACKUPS[1]);
+        archive.restart(lost, 1);
+        assert_eq!(archive.outcomes(), [Outcome::Whole, outcome]);
+    }
+}
+
+#[test]
+fn the_lost_end_of_another_process_is_a_gap_if_it_ran_after_the_last_upload_of_the_shard() {
+    for (made_ms, outcome) in [(BACKUPS[1] * 1_000, Outcome::RefusalOrGap), (10_000, Outcome::Whole)] {
+        let mut archive = Archive::new(FeatureLevel::SHORT_BACKUPS, Loss::UnsealedEnd, BACKUPS[1]);
+        archive.world.put_log_made(2, 0, made_ms, &[(9, 0, entries(1, 1))]);
+        archive.restart(2, 2);
+        assert_eq!(archive.outcomes(), [Outcome::Whole, outcome]);
+    }
+}
+
+#[test]
+fn a_loss_stays_noticed_if_the_record_is_unreadable_when_the_floor_passes() {
+    let mut archive = Archive::new(FeatureLevel::SHORT_BACKUPS, Loss::UnsealedEnd, 2 * OBJECTS);
+    let mut moving = Review::moving_backups(place(), layout(), &archive.newest);
+    archive.serve(|event| moving.step(0, event));
+    archive.publish(moving.finished().expect("all is answered"));
+    archive.lose(10);
+    let record = archive.newest.backups()[1].object.expect("it was moved");
+    archive.trim_without(Name::Backup(INCARNATION, record), OBJECTS);
+    archive.check_stays_noticed();
+}
+
+#[test]
+fn a_loss_from_before_the_seal_stays_noticed() {
+    let mut archive = Archive::new(FeatureLevel::SHORT_BACKUPS, Loss::UnsealedEnd, 2 * OBJECTS);
+    archive.lose(10);
+    archive.newest.seal(&[Seal { life: LifeId(1), objects: 10 }]);
+    archive.check_stays_noticed();
+}
+
+#[test]
+fn a_backup_that_cannot_be_marked_holds_back_the_cleanup_until_the_level_is_raised() {
+    for (loss, seconds) in [(Loss::UnsealedEnd, 2 * OBJECTS), (Loss::SealedEnd, OBJECTS)] {
+        let mut archive = Archive::new(FeatureLevel::BACKUP_OBJECTS, loss, seconds);
+        // The first backup would keep the first life counting.
+        let backups = archive.newest.backups()[1..].to_vec();
+        archive.publish(Retention { backups, ..Retention::default() });
+        archive.lose(10);
+        for floor in 2 * OBJECTS..2 * OBJECTS + 3 {
+            archive.trim(floor);
+            assert_eq!(archive.outcomes()[1], Outcome::RefusalOrGap, "{loss:?} at floor {floor}");
+        }
+        let mut review = archive.review(3 * OBJECTS);
+        archive.serve(|event| review.step(0, event));
+        assert!(review.obstacles().concat().contains(&format!("the backup {} may lack writes", BACKUPS[1])), "{loss:?}");
+
+        archive.newest.raise_level(FeatureLevel::SHORT_BACKUPS);
+        archive.trim(3 * OBJECTS);
+        assert!(archive.newest.first_document() > 0 && archive.outcomes()[1] == Outcome::RefusalOrGap, "{loss:?}");
+    }
+}
+
+#[test]
+fn a_lost_owner_marks_no_backup() {
+    let mut archive = Archive::new(FeatureLevel::SHORT_BACKUPS, Loss::UnsealedEnd, BACKUPS[1]);
+    archive.trim_without(Name::Owner, OBJECTS);
+    archive.trim(OBJECTS + 1);
+    assert_eq!((archive.outcomes(), archive.newest.first_checkpoint(ShardId(1))), ([Outcome::Whole; 2], 1));
+}
+
+#[test]
+fn an_object_that_only_one_plan_misses_marks_no_backup() {
+    let archive = Archive::new(FeatureLevel::SHORT_BACKUPS, Loss::UnsealedEnd, BACKUPS[1]);
+    let [owner, key] = [Name::Owner, Name::Checkpoint(INCARNATION, ShardId(1), 0)].map(|name| layout().key(name));
+    let (mut review, bytes, mut surveys) = (archive.review(OBJECTS), archive.world.bucket.peek(&key), 0);
+    archive.serve(|event| {
+        let calls = review.step(0, event);
+        surveys += calls.iter().filter(|call| call.request.key() == owner).count();
+        archive.world.bucket.tamper(&key, |_| if surveys == 1 { None } else { bytes.clone() });
+        calls
+    });
+    assert!(review.finished().expect("all is answered").backups.iter().all(|backup| !backup.may_be_short));
 }
