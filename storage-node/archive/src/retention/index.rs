@@ -100,7 +100,7 @@ impl Source {
 
     /// Writes a new index under the floor that is agreed, if one is due.
     pub(super) async fn renew_index(&self, kept: &mut Retention, floor_ms: u64) {
-        if kept.needs_new_index() {
+        if kept.needs_new_index() || has_doubt_outside_index(kept) {
             let lines = kept.backups.iter().filter_map(|backup| Some(backup.moved_to(backup.object?)));
             let doubts = kept.doubts().filter(|doubt| kept.backups.binary_search_by_key(&doubt.id(), Backup::id).is_ok());
             let index = BackupIndex { replaces: kept.index_object(), backups: lines.chain(doubts.cloned()).collect() };
@@ -108,6 +108,12 @@ impl Source {
             kept.backup_index = Some(Box::new(IndexReference { object, dropped: BTreeSet::new(), lines: Some(index.backups.into()) }));
         }
     }
+}
+
+/// Whether the cluster document would hold the line of a doubted backup. A reader without the index trusts such a line.
+fn has_doubt_outside_index(kept: &Retention) -> bool {
+    let named = kept.clone().stored().backups;
+    !kept.hides_backups() && kept.doubts().any(|doubt| named.binary_search_by_key(&doubt.id(), Backup::id).is_ok())
 }
 
 #[cfg(test)]
