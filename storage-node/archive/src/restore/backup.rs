@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     format::{
-        documents::{Backup, CheckpointDocument, ParentReference},
+        documents::{Backup, CheckpointDocument, ClusterDocument, ParentReference},
         layout::{Name, ObjectId},
     },
     limits::CLOCK_ERROR_MS,
@@ -140,6 +140,22 @@ impl Scope<'_> {
         let is_trimmed = is_passed || found.is_expired() || newest.has_ended(own.shard, newest.floor_ms());
         let lacks_table = backup.checkpoints.keys().any(|shard| newest.shard(*shard).is_none());
         lacks_table || (is_trimmed && !has_next_entry)
+    }
+
+    /// Whether the lost end of a sealed log may have held the backup's next entry. `last` is the shard's last step.
+    pub(super) fn may_go_on_in_lost_end(&self, last: Option<&Step>) -> bool {
+        let Some((own, found, backup)) = self.recorded() else { return false };
+        let seals = found.newest().map(ClusterDocument::seals).unwrap_or_default();
+        seals.iter().enumerate().any(|(place, seal)| {
+            let Some(lost) = found.lives.get(&seal.life).and_then(|log| log.lost_end(seal.objects)) else { return false };
+            // A seal has no date. Only the order of the seals, or a later object, shows that a process still ran after a step.
+            let has_outlived = |step: &Step| {
+                seals[..place].iter().any(|earlier| earlier.life == step.place.object.life)
+                    || found.spans(own.shard).any(|span| span.run.last == step.to && span.made <= lost.made_before)
+            };
+            let is_later = self.is_after_backup(&lost) || found.unharmed_until_ms.get(&seal.life) >= Some(&backup.time_ms);
+            !is_later && last.is_none_or(has_outlived)
+        })
     }
 
     /// Whether log objects were made after the backup was complete, so that their loss does not matter.

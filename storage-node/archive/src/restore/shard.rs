@@ -53,7 +53,8 @@ impl Scope<'_> {
             let since = if self.options.shards == Selection::All { start.hlc } else { cut.hlc };
             self.check_damage(since)?;
             // What is left may have held the next entry. As a gap, that is for people to accept.
-            doubt = self.losses(since).next().map(|_| (reached, reached + 2));
+            let may_lack_entry = self.losses(since).next().is_some() || self.may_go_on_in_lost_end(steps.last());
+            doubt = may_lack_entry.then_some((reached, reached + 2));
             self.check_seals(steps.last())?;
         }
         if self.may_be_outdated(cut.index < reached) {
@@ -279,7 +280,7 @@ impl Scope<'_> {
         let writer = last.filter(|step| step.place.at == *at).map(|step| step.place.object.life);
         for seal in seals.iter().skip_while(|seal| writer.is_some_and(|writer| writer != seal.life)) {
             let lost = found.lives.get(&seal.life).and_then(|log| log.lost_end(seal.objects));
-            // What followed a backup may be trimmed, so the losses of later processes say nothing about it.
+            // What followed a backup may be trimmed, so the losses of other processes are at most a gap.
             if let Some(lost) = lost.filter(|lost| !self.is_after_backup(lost) && (self.recorded().is_none() || writer == Some(seal.life)))
             {
                 return Err(self.unreadable(at, Name::Log(at.incarnation, seal.life, lost.seqs.start)));

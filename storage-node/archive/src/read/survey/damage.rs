@@ -2,7 +2,10 @@
 
 use super::{IncarnationSurvey, Source};
 use crate::{
-    format::{documents::Backup, layout::LifeId},
+    format::{
+        documents::{Backup, ClusterDocument},
+        layout::LifeId,
+    },
     limits::{CLOCK_ERROR_MS, SURVEY_CALLS_MAX},
 };
 use futures_util::future::join_all;
@@ -11,15 +14,19 @@ use strata_base::Hlc;
 impl Source {
     /// Fills [`IncarnationSurvey::unharmed_until_ms`]. Other losses are dated by the object before them.
     pub(crate) async fn date_first_losses(&self, found: &mut IncarnationSurvey) {
-        if found.lives.values().any(|log| log.lost().first().is_some_and(|lost| lost.made_before == Hlc::ZERO)) {
-            self.read_records(found.backups_mut()).await;
-        }
+        let (seals, mut undated) = (found.newest().map(ClusterDocument::seals).unwrap_or_default(), Vec::new());
         for (life, log) in &found.lives {
-            if let Some(lost) = log.lost().first().filter(|lost| lost.made_before == Hlc::ZERO && !found.backups().is_empty()) {
-                let until_ms =
-                    self.backed_up_before_object(found, *life, lost.seqs.start).await.max(self.backed_up_before(found, *life).await);
-                found.unharmed_until_ms.extend(until_ms.map(|until_ms| (*life, until_ms)));
-            }
+            let lost_end = seals.iter().find(|seal| seal.life == *life).and_then(|seal| log.lost_end(seal.objects));
+            let first = log.lost().first().or(lost_end.as_ref());
+            undated.extend(first.filter(|lost| lost.made_before == Hlc::ZERO).map(|lost| (*life, lost.seqs.start)));
+        }
+        if undated.is_empty() || found.backups().is_empty() {
+            return;
+        }
+        self.read_records(found.backups_mut()).await;
+        for (life, seq) in undated {
+            let until_ms = self.backed_up_before_object(found, life, seq).await.max(self.backed_up_before(found, life).await);
+            found.unharmed_until_ms.extend(until_ms.map(|until_ms| (life, until_ms)));
         }
     }
 
