@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     format::{
-        documents::{Backup, CheckpointDocument, ClusterDocument, ParentReference},
+        documents::{Backup, CheckpointDocument, ClusterDocument, ParentReference, Retention},
         layout::{Name, ObjectId},
     },
     limits::CLOCK_ERROR_MS,
@@ -35,6 +35,22 @@ impl Target {
     pub(super) fn backup_in<'a>(&self, found: &'a IncarnationSurvey) -> Option<&'a Backup> {
         let Target::Backup { until_ms, .. } = self else { return None };
         found.backups().iter().find(|backup| backup.time_ms == *until_ms && backup.unread().is_none())
+    }
+}
+
+impl Retention {
+    /// Whether it keeps a shard of a backup only from a later checkpoint on. Until then, trims leave holes only in the log of ended tables.
+    pub(crate) fn has_passed(&self, backup: &Backup) -> bool {
+        backup.checkpoints.iter().any(|(shard, number)| self.checkpoints.get(shard).is_some_and(|first| number < first))
+    }
+}
+
+impl IncarnationSurvey {
+    /// Whether the log that followed a backup may be trimmed. The floor alone does not tell: it also rises while the cleanup is held back.
+    pub(super) fn is_trimmed_after(&self, backup: &Backup) -> bool {
+        let kept = self.newest().and_then(|newest| newest.retention.as_ref());
+        self.remains.is_some()
+            || kept.is_some_and(|kept| backup.time_ms < kept.floor_ms && (self.is_newest_lost || kept.has_passed(backup)))
     }
 }
 
@@ -166,7 +182,8 @@ impl Scope<'_> {
     /// Whether the log ends at `reached` only because what followed the backup was trimmed.
     pub(super) fn ends_with_backup(&self, pieces: &[Step], reached: u64) -> bool {
         self.recorded().is_some_and(|(_, found, backup)| {
-            let is_trimmed = found.remains.is_some() || found.newest().is_some_and(|newest| backup.time_ms < newest.floor_ms());
+            let is_trimmed =
+                found.is_trimmed_after(backup) || found.newest().is_some_and(|newest| newest.has_ended(self.shard, newest.floor_ms()));
             is_trimmed && pieces.iter().all(|piece| piece.from <= reached || piece.run.first_hlc.millis() > backup.time_ms)
         })
     }

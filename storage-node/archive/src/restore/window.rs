@@ -143,9 +143,8 @@ async fn read_incarnation<'a>(
         return unfinished;
     }
     let end = backup.map_or(End::Expected(end_ms), |backup| {
-        let is_trimmed = found.newest().is_some_and(|newest| backup.time_ms < newest.floor_ms());
         let complete_ms = backup.recorded_ms.max(backup.time_ms) + BACKUP_MARGIN_MS;
-        if is_trimmed { End::Trimmed(complete_ms) } else { End::Recorded(complete_ms) }
+        if found.is_trimmed_after(&backup) { End::Trimmed(complete_ms) } else { End::Recorded(complete_ms) }
     });
     read_log(source, found, &goals, end).await;
     if matches!(target, Target::Backup { .. }) {

@@ -157,17 +157,22 @@ impl Reviewer {
         self.source.read_index(&mut kept).await;
         kept.floor_ms = self.subject.floor_ms;
         self.source.read_records(&mut kept.backups).await;
-        let (before, mut ends) = (kept.backups.clone(), vec![OpenEnd::UNKNOWN]);
-        if self.obstacles.note_unread(&self.source, &before).is_none() && unknown.is_none_or(|ended| ended.until_ms <= kept.floor_ms) {
+        let (before, mut ends) = (kept.clone(), vec![OpenEnd::UNKNOWN]);
+        if self.obstacles.note_unread(&self.source, &before.backups).is_none()
+            && unknown.is_none_or(|ended| ended.until_ms <= kept.floor_ms)
+        {
             self.source.pin_released(&kept, &mut self.subject.pinned).await;
             ends = self.trim(&mut kept).await;
         }
         // A record that only a list has found may be outdated, and must not replace the one of an index that is put back.
-        if !kept.hides_backups() {
-            short::mark(&self.source, &self.subject, &ends, &before, &mut kept.backups).await;
+        if !kept.hides_backups()
+            && let Err(obstacle) = short::mark(&self.source, &self.subject, &ends, &before, &mut kept).await
+        {
+            self.obstacles.note(obstacle);
+            kept.clone_from(&before);
         }
         let mut changed = Vec::new();
-        for (backup, before) in kept.backups.iter_mut().zip(before) {
+        for (backup, before) in kept.backups.iter_mut().zip(before.backups) {
             match backup.object {
                 Some(object) if *backup == before || planted(Mistake::BackupRecordStale) => *backup = before.moved_to(object),
                 Some(_) => changed.push(backup),
@@ -179,7 +184,7 @@ impl Reviewer {
         (kept, Some(self.subject.document))
     }
 
-    /// Returns the ends of the lives that it has not read up to a seal.
+    /// Returns where it stopped reading each life.
     async fn trim(&mut self, kept: &mut Retention) -> Vec<OpenEnd> {
         let (newest, mut held) = (&self.subject.document, HeldLog::default());
         let checkpoints = join_all(newest.shards.iter().map(|shard| self.old_checkpoints(shard)));
@@ -214,8 +219,12 @@ impl Reviewer {
         kept.first_document = Some(newest.first_document() + passed).filter(|first| *first > 0);
 
         let seals: BTreeMap<LifeId, u64> = newest.seals().into_iter().map(|seal| (seal.life, seal.objects)).collect();
-        let open = logs.into_iter().filter(|(life, log)| seals.get(life).is_none_or(|objects| log.end < *objects));
-        open.map(|(life, log)| OpenEnd { sealed: seals.contains_key(&life).then_some(life), from: log.unread_from }).collect()
+        let end_of = |(life, log): (LifeId, Life)| OpenEnd {
+            sealed: seals.get(&life).is_some_and(|objects| log.end < *objects).then_some(life),
+            is_dropped: documents[passed as usize..].iter().all(|named| !named.lives.contains(&life)),
+            from: log.unread_from,
+        };
+        logs.into_iter().map(end_of).collect()
     }
 
     /// The cluster documents that count, in order. One that cannot be read is taken for its successor, plus all listed lives that no document names.
