@@ -1,15 +1,17 @@
 //! Tombstones in place of old cluster documents, and what each reader makes of them.
 
-use super::{Archive, DAY};
+use super::{Archive, DAY, OBJECTS};
 use crate::{
     TaskEvent,
     format::{
         documents::{Backup, ClusterDocument, Document, Retention},
         layout::Name,
     },
+    limits::ENDS_OBJECTS_READ,
+    restore::Target,
     retention::Sweep,
     store::{ErrorClass, FaultyObjects, MemoryObjects, PerMille, Request, SimulatedObjects},
-    testing::{INCARNATION, at, entries, layout, place},
+    testing::{INCARNATION, at, cut, entries, layout, place},
     verify::{Depth, Report, RowDecoder, Verifier},
     write::{
         audit::{Subject, Verdict},
@@ -139,21 +141,69 @@ fn a_sweep_reports_denied_tombstones_and_the_next_one_writes_them() {
     assert_eq!(tombstones(&archive, store.inner()), obsolete);
 }
 
-#[test]
-fn documents_stay_while_a_backup_needs_the_last_log_objects_of_an_ended_process() {
-    let mut archive = upgraded(2);
-    let time_ms = (archive.index - 1) * 1_000;
-    let backup = Backup { name: "night".to_owned(), time_ms, checkpoints: [(ShardId(1), 2 * DAY - 2)].into(), ..Backup::default() };
+/// Records a backup of all entries but the last, and restarts. Returns the last index of the backup.
+fn back_up_and_restart(archive: &mut Archive) -> u64 {
+    let (last, checkpoints) = (archive.index - 1, [(ShardId(1), archive.index / OBJECTS - 2)].into());
+    let backup = Backup { name: "night".to_owned(), time_ms: last * 1_000, recorded_ms: last * 1_000, checkpoints, ..Backup::default() };
     archive.newest.retention.get_or_insert_default().record(&backup).expect("all that it needs is kept");
     archive.publish();
-    let last_named_in = archive.newest.number;
     archive.restart();
-    archive.run(8 * DAY);
-    assert_eq!(archive.newest.first_document(), last_named_in);
+    last
+}
+
+fn trim_and_sweep(archive: &mut Archive) {
+    archive.run(1);
+    let kept = archive.newest.retention.as_ref().expect("it was trimmed");
+    let mut sweep = Sweep::new(place(), layout(), INCARNATION, kept).with_documents(&archive.newest);
+    archive.serve(sweep.step(0, TaskEvent::Tick), |id, answered| sweep.step(0, TaskEvent::Answered { id, answered }));
+}
+
+/// Plans the backup by name, as the operator does, and by its cuts, as nodes and clones do.
+#[track_caller]
+fn check_backup(archive: &Archive, last: u64) {
+    let plan = archive.plan(Target::Named("night".to_owned())).0.expect("it is kept");
+    assert_eq!((plan.shards[0].cut, plan.shards[0].gap), (cut(0, last), None));
+    assert_eq!(archive.plan(plan.cuts()).0.map(|again| again.origins()), Ok(plan.origins()));
+}
+
+#[test]
+fn documents_are_freed_while_a_backup_needs_the_last_log_objects_of_an_ended_process() {
+    let mut archive = upgraded(2);
+    let log_prefix = layout().log_prefix(INCARNATION, archive.newest.lives[0].life);
+    let last = back_up_and_restart(&mut archive);
+    let restarted_in = archive.newest.number;
+    check_backup(&archive, last);
+    for _ in 0..8 * DAY {
+        trim_and_sweep(&mut archive);
+        check_backup(&archive, last);
+    }
+    assert!(archive.newest.obsolete_documents().contains(&restarted_in));
+    let report = verify(&archive, 0, || {});
+    assert!(report.is_sound() && report.backups.len() == 1, "{report:?}");
 
     archive.newest.retention.get_or_insert_default().backups.clear();
-    archive.run(1);
-    assert!(archive.newest.obsolete_documents().contains(&last_named_in));
+    trim_and_sweep(&mut archive);
+    assert!(!archive.world.bucket.keys().iter().any(|key| key.starts_with(&log_prefix)));
+}
+
+#[test]
+fn one_trim_frees_the_documents_that_an_older_build_kept_for_a_backup() {
+    let mut archive = upgraded(2);
+    let (life, objects) = (archive.newest.lives[0].life, archive.seq);
+    let last = back_up_and_restart(&mut archive);
+    let restarted_in = archive.newest.number;
+    archive.run(8 * DAY);
+    // Such a build lets the life count, and leaves its last objects out of the record.
+    let kept = archive.newest.retention.get_or_insert_default();
+    kept.first_document = Some(restarted_in - 1);
+    kept.log.insert(life, objects - ENDS_OBJECTS_READ);
+    kept.backups[0].log = [(life, vec![(objects - OBJECTS, objects - ENDS_OBJECTS_READ - 1)])].into();
+    archive.publish();
+    check_backup(&archive, last);
+
+    trim_and_sweep(&mut archive);
+    assert!(archive.newest.obsolete_documents().contains(&restarted_in));
+    check_backup(&archive, last);
 }
 
 #[test]
