@@ -114,7 +114,7 @@ pub(super) async fn review(source: Source, subject: Subject) -> (Retention, Vec<
 
 /// The log of one life.
 struct Life {
-    /// The first object to keep.
+    /// The first object to keep while the life counts.
     kept: u64,
     /// Whether all of its objects are known, and none is needed.
     is_spent: bool,
@@ -206,22 +206,26 @@ impl Reviewer {
         let held = Mutex::new(held);
         let logs = join_all(lives.iter().map(|life| self.review_log(*life, &held, &kept.backups))).await;
         let (mut held, logs) = (held.into_inner(), BTreeMap::from_iter(lives.into_iter().zip(logs)));
-        kept.log.extend(logs.iter().map(|(life, log)| (*life, log.kept)).filter(|(_, first)| *first > 0));
         let unread_from = logs.values().filter(|log| !log.is_spent).map(|log| log.unread_from).min().unwrap_or(Hlc::MAX);
         held.hold_late(&self.source, &kept.backups, unread_from).await;
-        held.add_to(kept, |life| newest.first_log(life));
 
-        // A backup does not name the last objects of a life, which stay anyway: surveys find them only while the life counts.
-        let is_spent = |life: &LifeId| logs[life].is_spent && !held.has_from(*life, logs[life].kept);
+        let is_spent = |life: &LifeId| logs[life].is_spent;
         // Late gossip can replace a life that still runs, until it is heard again: only one that was replaced before the last trim has ended.
         let is_passed = |pair: &&[Named]| pair[0].floor_ms < newest.floor_ms() && pair[0].lives.difference(&pair[1].lives).all(is_spent);
         let passed = documents.windows(2).take_while(is_passed).count() as u64;
         kept.first_document = Some(newest.first_document() + passed).filter(|first| *first > 0);
+        let is_dropped = |life: LifeId| documents[passed as usize..].iter().all(|named| !named.lives.contains(&life));
+
+        // Restores find the log of a dropped life only through records, and a plan for cuts takes from these only what is trimmed. So if a backup
+        // needs one of the last objects, the whole log is trimmed.
+        let first_kept = |life: LifeId, log: &Life| if is_dropped(life) && held.has_from(life, log.kept) { log.end } else { log.kept };
+        kept.log.extend(logs.iter().map(|(life, log)| (*life, first_kept(*life, log))).filter(|(_, first)| *first > 0));
+        held.add_to(kept, |life| newest.first_log(life));
 
         let seals: BTreeMap<LifeId, u64> = newest.seals().into_iter().map(|seal| (seal.life, seal.objects)).collect();
         let end_of = |(life, log): (LifeId, Life)| OpenEnd {
             sealed: seals.get(&life).is_some_and(|objects| log.end < *objects).then_some(life),
-            is_dropped: documents[passed as usize..].iter().all(|named| !named.lives.contains(&life)),
+            is_dropped: is_dropped(life),
             from: log.unread_from,
         };
         logs.into_iter().map(end_of).collect()

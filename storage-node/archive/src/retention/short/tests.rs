@@ -236,7 +236,6 @@ fn a_loss_from_before_the_seal_stays_noticed() {
 fn a_backup_that_cannot_be_marked_holds_back_the_cleanup_until_the_level_is_raised() {
     for (loss, seconds) in [(Loss::UnsealedEnd, 2 * OBJECTS), (Loss::SealedEnd, OBJECTS)] {
         let mut archive = Archive::new(FeatureLevel::BACKUP_OBJECTS, loss, seconds);
-        // The first backup would keep the first life counting.
         let backups = archive.newest.backups()[1..].to_vec();
         archive.publish(Retention { backups, ..Retention::default() });
         archive.lose(10);
