@@ -233,6 +233,18 @@ fn a_loss_from_before_the_seal_stays_noticed() {
 }
 
 #[test]
+fn an_unsealed_loss_stays_noticed_if_its_life_is_dropped_before_the_floor_passes() {
+    for level in [FeatureLevel::BACKUP_OBJECTS, FeatureLevel::SHORT_BACKUPS] {
+        let mut archive = Archive::new(level, Loss::UnsealedEnd, 2 * OBJECTS);
+        archive.lose(OBJECTS - 2);
+        archive.trim(OBJECTS - 2);
+        archive.trim(BACKUPS[1]);
+        assert!(archive.newest.first_document() > 0, "the first life counts no more");
+        archive.check_stays_noticed();
+    }
+}
+
+#[test]
 fn a_backup_that_cannot_be_marked_holds_back_the_cleanup_until_the_level_is_raised() {
     for (loss, seconds) in [(Loss::UnsealedEnd, 2 * OBJECTS), (Loss::SealedEnd, OBJECTS)] {
         let mut archive = Archive::new(FeatureLevel::BACKUP_OBJECTS, loss, seconds);
