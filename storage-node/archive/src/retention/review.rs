@@ -228,7 +228,9 @@ impl Reviewer {
             is_dropped: is_dropped(life),
             from: log.unread_from,
         };
-        logs.into_iter().map(end_of).collect()
+        // A life that an earlier review has dropped may have lost its end, too.
+        let dropped_before = (newest.first_document() > 0).then_some(OpenEnd::UNKNOWN);
+        logs.into_iter().map(end_of).chain(dropped_before).collect()
     }
 
     /// The cluster documents that count, in order. One that cannot be read is taken for its successor, plus all listed lives that no document names.

@@ -7,8 +7,9 @@
 //! | a hole in the indexes of a shard | a trim passes a checkpoint of the backup, or the floor the end of that table: trims leave holes too |
 //! | the seal of a life | the life counts no more |
 //!
-//! So at these times a review plans the backup as a restore would, unless it has read every life beyond the backup. Below
-//! [`FeatureLevel::SHORT_BACKUPS`] a record has no mark, so the review keeps the sign: it raises the floor and trims nothing.
+//! So at these times a review plans the backup as a restore would, unless it has read every life beyond the backup and none can have
+//! been dropped. Below [`FeatureLevel::SHORT_BACKUPS`] a record has no mark, so the review keeps the sign: it raises the floor
+//! and trims nothing.
 
 use super::Subject;
 use crate::{
@@ -38,7 +39,7 @@ pub(super) struct OpenEnd {
 }
 
 impl OpenEnd {
-    /// Stands for all lives, if no log was read.
+    /// Stands for the lives whose log was not read.
     pub(super) const UNKNOWN: OpenEnd = OpenEnd { sealed: None, is_dropped: false, from: Hlc::ZERO };
 
     fn may_hold(&self, backup: &Backup) -> bool {
