@@ -51,6 +51,8 @@ struct Node {
     denies_lists: bool,
     /// If present, requests for OWNER go here unanswered.
     held: Option<Vec<Call>>,
+    /// If present, the requests of reviews and sweeps go here unanswered.
+    cleanup: Option<Vec<Call>>,
     logged: Vec<HostEvent>,
 }
 
@@ -75,7 +77,7 @@ impl Node {
         add_bucket(&mut host, settings);
         host.open_archive(claim("first"));
         host.state_mut().is_time_known = true;
-        Node { host, bucket: MemoryObjects::default(), now_ms: 0, denies_lists: false, held: None, logged: Vec::new() }
+        Node { host, bucket: MemoryObjects::default(), now_ms: 0, denies_lists: false, held: None, cleanup: None, logged: Vec::new() }
     }
 
     /// A node that `cluster/2` has registered.
@@ -88,9 +90,19 @@ impl Node {
 
     /// Ticks for so many seconds. The disk and the bucket answer at once.
     fn run(&mut self, seconds: u64) {
+        self.run_with(seconds, Vec::new());
+    }
+
+    fn is_cleanup(&self, call: &Call) -> bool {
+        matches!(self.host.archiver().0.calls.machine_of(call.id), Some(Requester::Retention(_)))
+    }
+
+    /// Delivers these events with the first tick.
+    fn run_with(&mut self, seconds: u64, mut late: Vec<Event<()>>) {
         for _ in 0..seconds * 20 {
             self.now_ms += 50;
             let (now, mut events) = (Moment { monotonic_ms: self.now_ms, wall_ms: START_MS + self.now_ms }, vec![Event::Tick]);
+            events.append(&mut late);
             while !events.is_empty() {
                 for effect in self.host.turn(now, std::mem::take(&mut events)) {
                     match effect {
@@ -101,6 +113,9 @@ impl Node {
                         Effect::Log(event) => self.logged.push(event),
                         Effect::Call(call) if self.held.is_some() && call.request.key() == layout().key(Name::Owner) => {
                             self.held.get_or_insert_default().push(call)
+                        }
+                        Effect::Call(call) if self.cleanup.is_some() && self.is_cleanup(&call) => {
+                            self.cleanup.get_or_insert_default().push(call)
                         }
                         Effect::Call(Call { id, request: Request::List { .. }, .. }) if self.denies_lists => {
                             events.push(Event::Answered { id, answered: Err(ObjectError::new(ErrorClass::AccessDenied, "no lists")) })
@@ -352,4 +367,27 @@ fn a_late_answer_to_an_earlier_claim_does_not_make_the_path_look_free() {
     for effect in node.host.turn(now, answers.collect::<Vec<_>>()) {
         assert!(!matches!(effect, Effect::Call(call) if call.request.is_write()));
     }
+}
+
+#[test]
+fn the_floor_rises_although_backups_outpace_the_review() {
+    let mut node = Node { cleanup: Some(Vec::new()), ..Node::archiving() };
+    for count in 1..=100 {
+        let time_millis = START_MS + node.now_ms;
+        let backup = strata_node_api::RecordedBackup { name: "often".to_owned(), time_millis, namespace_uid: "first".to_owned() };
+        let (archiver, mut cx) = node.host.archiver_mut();
+        archiver.order_trim(&mut cx, START_MS, [(REMOTE, count)].into(), 0, None);
+        archiver.order_record(&mut cx, backup, [(REMOTE, count)].into());
+        let calls = node.cleanup.replace(Vec::new()).expect("it holds requests");
+        let answer = |call: Call| Event::Answered { id: call.id, answered: node.bucket.answer(0, call.request).result };
+        let answers = calls.into_iter().map(answer).collect();
+        node.run_with(3, answers);
+        let horizon = node.host.archiver().0.horizon();
+        if horizon.floor_ms == START_MS {
+            let recorded = node.host.archiver().0.open.as_ref().expect("it was opened").retaining.recorded();
+            assert!(count > 1 && recorded.len() as u64 == count, "{} of {count} backups", recorded.len());
+            return;
+        }
+    }
+    panic!("no review has ended");
 }

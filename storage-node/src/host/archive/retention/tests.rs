@@ -61,3 +61,65 @@ fn a_leader_decides_only_with_the_backups_of_the_index_and_stores_none_of_them()
     assert_eq!(retaining.next_stored(stored.retention.as_ref()), stored.retention);
     assert!(matches!(retaining.read_or_begin(at, &stored, false, 0), Some(Work::Sweep(_, kept)) if kept.backups.len() == 2));
 }
+
+/// A leader whose review is due, under a document with an index. Returns the stored document that follows.
+fn with_index() -> (Retaining, ClusterDocument) {
+    let index = include_bytes!("../../../../archive/testdata/format/v1/backup_index.json");
+    let stored =
+        ClusterDocument::decode(include_bytes!("../../../../archive/testdata/format/v1/cluster_backup_index.json")).expect("it opens");
+    let mut read = IndexRead::new(archive().0, stored.clone());
+    let call = read.step(0, TaskEvent::Tick).pop().expect("it asks for the index");
+    let answered = Ok(Response::Bytes { bytes: index.to_vec().into(), size: index.len() as u64 });
+    read.step(0, TaskEvent::Answered { id: call.id, answered });
+    let retaining = Retaining { wanted_ms: 20_000, published: read.finished().map(Arc::new), ..Retaining::default() };
+    (retaining, ClusterDocument { number: 1, ..stored })
+}
+
+fn retention_of(document: &mut ClusterDocument) -> &mut Retention {
+    document.retention.as_mut().expect("it has one")
+}
+
+#[test]
+fn work_outlasts_a_document_only_under_the_same_floor_tables_and_shards() {
+    #[track_caller]
+    fn check(goes_on: bool, change: fn(&mut ClusterDocument)) {
+        for is_swept in [false, true] {
+            let (mut retaining, mut next) = with_index();
+            let known = retaining.published.clone().expect("it is read");
+            retaining.swept = known.retention.clone().filter(|_| is_swept);
+            retaining.work = Some((1, retaining.begin(archive().0, &known, false, 0).expect("work is due")));
+            change(&mut next);
+            retaining.note_published(Arc::new(next));
+            assert_eq!(retaining.work.is_some(), goes_on);
+            assert_eq!(retaining.published.is_some_and(|published| published.number == 1), goes_on);
+        }
+    }
+    check(true, |next| retention_of(next).backups.push(Backup { time_ms: 30_000, ..Backup::default() }));
+    check(true, |next| retention_of(next).backups.clear());
+    check(true, |next| next.lives.clear());
+    check(true, |next| next.shards[0].members.clear());
+    check(false, |next| retention_of(next).floor_ms += 1);
+    check(false, |next| next.shards[0].forks.clear());
+    check(false, |next| next.shards.extend_from_within(..));
+    check(false, |next| next.tables[0].lifetime.until_ms = Some(1));
+}
+
+#[test]
+fn a_due_review_waits_for_another_sweep_only_after_the_release_of_an_old_backup() {
+    let (mut retaining, _) = with_index();
+    let mut document = retaining.published.as_deref().cloned().expect("it is read");
+    retaining.swept.clone_from(&document.retention);
+    retention_of(&mut document).backups.push(Backup { time_ms: 30_000, ..Backup::default() });
+    assert!(matches!(retaining.begin(archive().0, &document, false, 0), Some(Work::Review(_))));
+    retention_of(&mut document).backups.remove(0);
+    assert!(matches!(retaining.begin(archive().0, &document, false, 0), Some(Work::Sweep(..))));
+}
+
+#[test]
+fn a_review_that_has_passed_a_later_pin_is_void() {
+    for (pin, counts) in [(2, false), (3, true)] {
+        let mut retaining = Retaining { pinned: [(ShardId(7), pin)].into(), reviewed: Some(archive().1), ..Retaining::default() };
+        retaining.finish_review(Retention { floor_ms: 5, checkpoints: [(ShardId(7), 3)].into(), ..Retention::default() }, Vec::new());
+        assert_eq!(retaining.next(None).is_some(), counts);
+    }
+}
