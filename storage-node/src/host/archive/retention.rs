@@ -11,6 +11,7 @@ mod backups;
 mod earlier;
 mod index;
 mod obstacles;
+mod overlap;
 #[cfg(test)]
 mod tests;
 
@@ -54,6 +55,8 @@ pub(crate) struct Retaining {
     reviewed_ms: u64,
     /// That document, with the ended tables that it leaves out.
     reviewed: Option<ClusterDocument>,
+    /// The pins that the review began with.
+    reviewed_pins: BTreeMap<ShardId, u64>,
     /// What was swept by last.
     swept: Option<Retention>,
     /// What the last sweep that came to its end was by. The next one starts there. A new leader has none, and so finds what others missed.
@@ -110,6 +113,7 @@ impl Retaining {
             // It is agreed or void. A sweep may now delete the records that it names.
             self.found = None;
         }
+        let is_review_due = self.wanted_ms > floor_ms + self.step_ms && self.next(document.retention.as_ref()) == document.retention;
         let work = match &document.retention {
             Some(kept) if document.has_backups_to_move() => {
                 if self.next(Some(kept)) != document.retention {
@@ -118,14 +122,14 @@ impl Retaining {
                 (self.found, self.reviewed_ms) = (None, floor_ms);
                 Work::Review(Box::new(Review::moving_backups(place, layout, document)))
             }
-            Some(kept) if self.swept.as_ref() != Some(kept) => {
+            Some(kept) if self.is_sweep_next(kept, is_review_due && !is_splitting) => {
                 let sweep = Sweep::new(place, layout, incarnation, kept).with_documents(document);
                 Work::Sweep(Box::new(sweep.after(self.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())
             }
             // A review keeps the past of only those children that the document names.
             _ if is_splitting => return None,
-            _ if self.wanted_ms > floor_ms + self.step_ms && self.next(document.retention.as_ref()) == document.retention => {
-                (self.found, self.reviewed_ms) = (None, floor_ms);
+            _ if is_review_due => {
+                (self.found, self.reviewed_ms, self.reviewed_pins) = (None, floor_ms, self.pinned.clone());
                 let mut document = document.clone();
                 if let Some(swept) = document.retention.as_mut().filter(|_| self.failure.is_none()) {
                     swept.gone.clear();
@@ -149,6 +153,7 @@ impl Retaining {
             self.obstacles.of_review = Some(obstacles);
         }
         (self.found, self.work) = (Some(found), None);
+        self.check_pins();
     }
 
     /// How many objects this process removed.
@@ -182,12 +187,13 @@ impl Archiver {
         let Some(open) = self.open() else { return refused(RefusalClass::NotReady, "no archive is open: order it first") };
         let retaining = &mut open.retaining;
         retaining.order_earlier(earlier_except);
-        if retaining.pinned != keep || before_ms < retaining.wanted_ms {
-            // What was found out knows nothing of the newest backup, or of a restore that has begun.
+        if before_ms < retaining.wanted_ms {
+            // What was found out knows nothing of the backup or the restore that holds the floor back.
             retaining.found = None;
             retaining.work.take_if(|(_, work)| matches!(work, Work::Review(_)));
         }
         (retaining.wanted_ms, retaining.pinned, retaining.step_ms) = (before_ms, keep, retention_ms / OrderKind::TRIMS);
+        retaining.check_pins();
         Answer::Done
     }
 
@@ -203,7 +209,9 @@ impl Archiver {
             return;
         };
         let Some(document) = published.filter(|_| open.holds_path()) else {
-            open.retaining.work = None;
+            // Unless the path is lost or an audit has failed, the next document is only on its way.
+            let is_between = open.holds_path() && open.publication.has_read_ends();
+            open.retaining.work.take_if(|(_, work)| !(is_between && work.may_overlap()));
             return;
         };
         if open.retaining.published.as_ref().is_none_or(|known| known.number != document.number) {
@@ -245,8 +253,10 @@ impl Archiver {
                 calls
             }
             Work::Review(review) => {
+                // A tick comes only once the last agreed document is known to let the review go on.
+                let is_tick = matches!(event, TaskEvent::Tick);
                 let calls = review.step(now_ms, event);
-                if let Some(mut found) = review.finished() {
+                if let Some(mut found) = review.finished().filter(|_| is_tick) {
                     spare_serving(&mut found, cx.node.routes.catalog());
                     let obstacles = review.obstacles();
                     retaining.reviewed = review.reviewed();

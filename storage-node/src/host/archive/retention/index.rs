@@ -1,4 +1,4 @@
-//! The leader reads the index of backups for each published document, and so notices when it is lost or put back.
+//! The leader reads the index of backups for each published document that no review or sweep outlasts, and so notices when it is lost or put back.
 
 use super::{Retaining, Work};
 use std::sync::Arc;
@@ -14,6 +14,7 @@ fn is_expanded(document: &ClusterDocument) -> bool {
 impl Retaining {
     /// Takes a published document, unless its index is still to be read. Other work then gives way to that.
     pub(super) fn note_published(&mut self, document: Arc<ClusterDocument>) {
+        let document = self.carry_work_over(&document).map_or(document, Arc::new);
         if is_expanded(&document) {
             self.horizon = Horizon::of(&document);
             self.backups.settle(&document, &self.earlier);

@@ -1,0 +1,66 @@
+//! A review or a sweep can take longer than the time between two backups or restarts, so it goes on under their cluster documents.
+//!
+//! | meanwhile | review | sweep |
+//! | --- | --- | --- |
+//! | a backup is pinned or recorded | is void if it has passed the backup | a backup is recorded only if all that it needs is kept |
+//! | a backup is released | keeps too much | keeps too much |
+//! | a life begins | its document still counts afterwards | deletes only log that was reviewed |
+//!
+//! Only one kind of work runs at a time, so no other writes or deletes a record or an index meanwhile.
+
+use super::{Retaining, Work};
+use strata_archive::format::documents::{Backup, ClusterDocument, Retention};
+use strata_base::ShardId;
+
+impl Work {
+    /// Whether it may go on under a later document.
+    pub(super) fn may_overlap(&self) -> bool {
+        matches!(self, Work::Review(_) | Work::Sweep(..))
+    }
+}
+
+/// The expanded form of `next`, if it has the floor, tables, shards, forks and index of `known`.
+fn expand_if_alike(known: &ClusterDocument, next: &ClusterDocument) -> Option<ClusterDocument> {
+    let [before, after] = [known, next].map(|document| Vec::from_iter(document.shards.iter().map(|shard| (shard.shard, &shard.forks))));
+    if known.floor_ms() != next.floor_ms() || known.tables != next.tables || before != after {
+        return None;
+    }
+    let mut next = next.clone();
+    if let Some(stored) = next.retention.as_mut().filter(|kept| !kept.is_expanded()) {
+        *stored = stored.expanded_like(known.retention.as_ref()?)?;
+    }
+    Some(next)
+}
+
+impl Retaining {
+    /// Returns the expanded document if a review or a sweep goes on under it. Discards one that cannot.
+    pub(super) fn carry_work_over(&mut self, next: &ClusterDocument) -> Option<ClusterDocument> {
+        let work = self.work.take_if(|(_, work)| work.may_overlap())?;
+        let expanded = expand_if_alike(self.published.as_deref()?, next)?;
+        self.work = Some(work);
+        Some(expanded)
+    }
+
+    /// Discards the result of a review if it has passed a pin that the review did not know.
+    pub(super) fn check_pins(&mut self) {
+        let (Some(found), Some(reviewed)) = (&self.found, &self.reviewed) else { return };
+        let is_passed = |(shard, pin): (&ShardId, &u64)| {
+            let is_new = self.reviewed_pins.get(shard).is_none_or(|known| pin < known);
+            // The log of an ended table is passed without a later checkpoint.
+            let has_ended = found.gone.contains(shard) || reviewed.has_ended(*shard, found.floor_ms);
+            is_new && (has_ended || found.checkpoints.get(shard).is_some_and(|first| pin < first))
+        };
+        if self.pinned.iter().any(is_passed) {
+            self.found = None;
+        }
+    }
+
+    /// Whether to sweep now. Each backup changes what is kept, so a due review goes first once this floor was swept.
+    pub(super) fn is_sweep_next(&self, kept: &Retention, is_review_due: bool) -> bool {
+        let Some(swept) = self.swept.as_ref().filter(|swept| swept.floor_ms == kept.floor_ms) else { return true };
+        // A review does not pass a released backup until a sweep has deleted its record.
+        let holds_review_back =
+            |old: &Backup| old.time_ms < self.wanted_ms && kept.backups.binary_search_by_key(&old.id(), Backup::id).is_err();
+        swept != kept && (!is_review_due || self.failure.is_some() || swept.backups.iter().any(holds_review_back))
+    }
+}
