@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     Answered, Call, CallId, TaskEvent,
     format::{
-        documents::{ClusterDocument, Document, LifeDocument},
+        documents::{Backup, ClusterDocument, Document, LifeDocument, Lifetime, ShardDocument, TableDocument},
         layout::{LifeId, Name},
     },
     restore::{Options, Plan, PlanError, Planner, Target},
@@ -13,7 +13,7 @@ use crate::{
     verify::{Depth, RowDecoder, Verifier},
 };
 use std::collections::{BTreeMap, VecDeque};
-use strata_base::StoreId;
+use strata_base::{FeatureLevel, ShardId, StoreId, TableId};
 
 mod documents;
 
@@ -237,6 +237,37 @@ fn the_log_of_a_dropped_life_is_kept_and_trimmed_like_any_other() {
     }
     assert_eq!(archive.newest.first_log(LifeId(1)), 3 * OBJECTS - crate::limits::ENDS_OBJECTS_READ);
     assert!(archive.newest.first_document() >= dropped_in, "no restore reads it any more");
+}
+
+#[test]
+fn the_cuts_of_a_backup_are_reached_from_the_last_checkpoint_of_an_ended_table() {
+    let (mut archive, table) = (Archive::new(), TableId(1));
+    let (shard, lifetime) = (ShardId::derive(INCARNATION.0, table.0, 0), Lifetime { since_ms: Some(0), until_ms: Some(50_000) });
+    archive.newest.raise_level(FeatureLevel::BACKUP_OBJECTS);
+    archive.newest.tables.push(TableDocument { table, name: "nightly".into(), lifetime, ..TableDocument::default() });
+    archive.newest.shards.push(ShardDocument { shard, table, ..archive.newest.shards[0].clone() });
+    archive.world.put_checkpoint(1, 1, 0, cut(0, 1));
+    archive.world.put_checkpoint(1, shard.0, 0, cut(0, 1));
+    (0..40).for_each(|seq| archive.world.put_log(1, 1, seq, &[(shard.0, 0, entries(seq + 1, seq + 1))]));
+    let checkpoints = [(ShardId(1), 0), (shard, 0)].into();
+    let backup = Backup { name: "night".to_owned(), time_ms: 10_000, recorded_ms: 10_000, checkpoints, ..Backup::default() };
+    archive.newest.retention.get_or_insert_default().backups.push(backup);
+    archive.publish();
+
+    let check = |archive: &mut Archive, mut review: Review| {
+        archive.serve(review.step(0, TaskEvent::Tick), |id, answered| review.step(0, TaskEvent::Answered { id, answered }));
+        archive.newest.retention = review.finished();
+        archive.publish();
+        assert!(archive.newest.first_log(LifeId(1)) > 10, "only the record names the log of the backup");
+        let cuts = Target::Cuts([(ShardId(1), cut(0, 1)), (shard, cut(0, 10))].into());
+        for target in [Target::Named("night".to_owned()), cuts.clone()] {
+            assert_eq!(archive.plan(target).0.expect("it is kept").cuts(), cuts);
+        }
+    };
+    let subject = Subject { place: place(), layout: layout(), document: archive.newest.clone(), floor_ms: 60_000, pinned: BTreeMap::new() };
+    check(&mut archive, Review::new(subject));
+    let moving = Review::moving_backups(place(), layout(), &archive.newest);
+    check(&mut archive, moving);
 }
 
 #[test]
