@@ -83,6 +83,25 @@ struct Checkpoints {
     base: Option<Cut>,
 }
 
+impl Checkpoints {
+    fn kept_base(&self) -> Option<&CheckpointDocument> {
+        self.kept.values().rfind(|kept| Some(kept.at) == self.base)
+    }
+
+    /// Whether the part ends at a cut before the first kept checkpoint.
+    fn lacks_kept_base(&self, found: &IncarnationSurvey, part: &Part) -> bool {
+        let is_trimmed = found.remains.is_some() || found.newest().is_some_and(|newest| newest.first_checkpoint(part.stretch.shard) > 0);
+        part.limit.last < u64::MAX && is_trimmed && self.kept_base().is_none()
+    }
+
+    /// The base, if only backups keep the log behind it. A table that ended before the floor keeps its last checkpoint, but none of its log.
+    fn base_of_held_log(&self, found: &IncarnationSurvey, part: &Part) -> Option<&CheckpointDocument> {
+        let has_ended = found.newest().is_some_and(|newest| newest.has_ended(part.stretch.shard, newest.floor_ms()));
+        let of_ended = self.kept_base().filter(|base| has_ended && base.at.index < part.limit.last && part.limit.last < u64::MAX);
+        self.held.as_ref().or(of_ended)
+    }
+}
+
 /// Reads the bases and the log of some shards, each with its parts from the newest on. Returns the parts that go on in the parent incarnation.
 async fn read_incarnation<'a>(
     source: &Source,
@@ -93,32 +112,29 @@ async fn read_incarnation<'a>(
 ) -> Vec<&'a Part> {
     let backup = target.backup_in(found).cloned();
     let mut read = join_all(pasts.iter().map(|past| read_until_base(source, found, past, target, options))).await;
-    // A cut before the first kept checkpoint was planned from a backup, and nothing tells from which.
-    let is_trimmed = |part: &Part| {
-        part.limit.last < u64::MAX
-            && (found.remains.is_some() || found.newest().is_some_and(|newest| newest.first_checkpoint(part.stretch.shard) > 0))
-    };
-    let lacks_base =
-        read.iter().flatten().any(|(part, read)| read.kept.values().all(|kept| Some(kept.at) != read.base) && is_trimmed(part));
-    if lacks_base && backup.is_none() && found.backups().iter().any(|backup| backup.unread().is_some()) {
+    // A cut beyond what is kept was planned from a backup, and nothing tells from which.
+    let needs_held =
+        read.iter().flatten().any(|(part, read)| read.lacks_kept_base(found, part) || read.base_of_held_log(found, part).is_some());
+    if needs_held && backup.is_none() && found.backups().iter().any(|backup| backup.unread().is_some()) {
         source.read_records(found.backups_mut()).await;
         read = join_all(pasts.iter().map(|past| read_until_base(source, found, past, target, options))).await;
     }
     let oldest = read.iter().filter_map(|past| past.last());
     let unfinished = oldest.filter(|(part, read)| read.base.is_none() && part.stretch.origin.is_some()).map(|(part, _)| *part).collect();
     let mut held_log: BTreeSet<(LifeId, u64)> = backup.iter().flat_map(|backup| found.log_of(backup)).collect();
-    held_log.extend(found.origin_log().take_while(|_| lacks_base && backup.is_none()));
+    held_log.extend(found.origin_log().take_while(|_| needs_held && backup.is_none()));
     let mut goals = Vec::new();
-    for (part, Checkpoints { kept, held, base }) in read.into_iter().flatten() {
+    for (part, read) in read.into_iter().flatten() {
         let shard = part.stretch.shard;
-        if let Some(held) = held {
+        if let Some(base) = read.base_of_held_log(found, part) {
             let begins_here = |backup: &&Backup| {
-                backup.checkpoints.get(&shard).is_some_and(|n| *n <= held.number) && backup.time_ms >= held.at.hlc.millis()
+                backup.checkpoints.get(&shard).is_some_and(|n| *n <= base.number) && backup.time_ms >= base.at.hlc.millis()
             };
             let named = found.backups().iter().filter(|_| backup.is_none()).filter(begins_here).flat_map(|backup| found.log_of(backup));
             held_log.extend(named.filter(|(life, seq)| found.is_trimmed(*life, *seq)));
-            found.held.checkpoints.insert((shard, held.number), Some(held));
         }
+        let Checkpoints { kept, held, base } = read;
+        found.held.checkpoints.extend(held.map(|held| ((shard, held.number), Some(held))));
         let later = kept.values().map(|document| document.at).filter(|at| !part.limit.admits(*at) && part.stretch.has_checkpoint_at(*at));
         let later_index = later.map(|at| at.index).min();
         let lifetime = found.newest().and_then(|newest| newest.table(newest.shard(shard)?.table)).map(|table| table.lifetime);
