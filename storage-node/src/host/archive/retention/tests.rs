@@ -123,3 +123,32 @@ fn a_review_that_has_passed_a_later_pin_is_void() {
         assert_eq!(retaining.next(None).is_some(), counts);
     }
 }
+
+#[test]
+fn a_review_that_never_ends_does_not_keep_backups_from_being_recorded() {
+    let (at, mut document) = archive();
+    document.raise_level(strata_base::FeatureLevel::BACKUP_OBJECTS);
+    document.retention = None;
+    let mut retaining = Retaining { wanted_ms: 5, published: Some(Arc::new(document.clone())), ..Retaining::default() };
+    retaining.work = Some((1, retaining.begin(at, &document, false, 0).expect("a review is due")));
+    while retaining.work.is_some() {
+        document.number += 1;
+        let checkpoints = (0..512).map(|shard| (ShardId(shard), 0)).collect();
+        let backup = Backup { time_ms: 5 + document.number, checkpoints, ..Backup::default() };
+        assert!(document.retention.get_or_insert_default().record(&backup).is_ok());
+        retaining.note_published(Arc::new(document.clone()));
+    }
+    assert_eq!(document.backups().len(), 19, "the review goes on while there is room");
+}
+
+#[test]
+fn no_sweep_deletes_a_record_that_the_result_of_a_review_names() {
+    let released = Backup { time_ms: 7, object: Some(ObjectId(1)), ..Backup::default() };
+    let found = Retention { floor_ms: 6, backups: vec![released], ..Retention::default() };
+    let mut retaining = Retaining { found: Some(found), reviewed_ms: 5, ..Retaining::default() };
+    let (at, mut document) = archive();
+    document.retention = Some(Retention { floor_ms: 5, ..Retention::default() });
+    assert!(retaining.begin(at.clone(), &document, false, 0).is_none());
+    document.retention = retaining.next(document.retention.as_ref());
+    assert!(matches!(retaining.begin(at, &document, false, 0), Some(Work::Sweep(..))));
+}
