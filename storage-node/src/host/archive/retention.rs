@@ -122,6 +122,8 @@ impl Retaining {
                 (self.found, self.reviewed_ms) = (None, floor_ms);
                 Work::Review(Box::new(Review::moving_backups(place, layout, document)))
             }
+            // The result may name the record of a released backup, which the next document adopts if the backup is recorded again.
+            _ if self.found.is_some() => return None,
             Some(kept) if self.is_sweep_next(kept, is_review_due && !is_splitting) => {
                 let sweep = Sweep::new(place, layout, incarnation, kept).with_documents(document);
                 Work::Sweep(Box::new(sweep.after(self.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())

@@ -32,11 +32,18 @@ fn expand_if_alike(known: &ClusterDocument, next: &ClusterDocument) -> Option<Cl
     Some(next)
 }
 
+/// Whether another backup would be refused until the whole records have moved out of the document, which waits for other work.
+fn must_make_room(document: &ClusterDocument) -> bool {
+    let Some(largest) = document.backups().iter().max_by_key(|backup| backup.checkpoints.len()) else { return false };
+    let another = Backup { time_ms: u64::MAX, ..largest.clone() };
+    document.has_backups_to_move() && document.retention.clone().is_some_and(|mut kept| kept.record(&another).is_err())
+}
+
 impl Retaining {
     /// Returns the expanded document if a review or a sweep goes on under it. Discards one that cannot.
     pub(super) fn carry_work_over(&mut self, next: &ClusterDocument) -> Option<ClusterDocument> {
         let work = self.work.take_if(|(_, work)| work.may_overlap())?;
-        let expanded = expand_if_alike(self.published.as_deref()?, next)?;
+        let expanded = expand_if_alike(self.published.as_deref()?, next).filter(|expanded| !must_make_room(expanded))?;
         self.work = Some(work);
         Some(expanded)
     }
