@@ -54,8 +54,7 @@ impl Sweep {
         let obsolete = Progress::<Range<u64>>::default();
         let task = Task::new(|client| {
             let source = Source::new(&client, ParentReference { place, path: layout, incarnation });
-            let sweeper = Sweeper { reads_ahead: true, ..Sweeper::new(&source, &removed, &obstacles) };
-            sweeper.run(retention.clone(), swept.clone(), obsolete.clone())
+            Sweeper::new(&source, &removed, &obstacles).run(retention.clone(), swept.clone(), obsolete.clone())
         });
         Sweep { task: task.with_attempts(TRIES_MAX), swept, obsolete, removed, obstacles }
     }
@@ -160,6 +159,8 @@ impl Sweeper {
             }
         }
         let swept = self.with_released(swept.get(), &kept).await;
+        // Each backup causes a sweep, and reviews wait for those. So only the first one by a trim reads all kept checkpoints.
+        self.reads_ahead = kept.floor_ms != swept.floor_ms || kept.checkpoints != swept.checkpoints;
         // Records go first: readers without the index take any that they find, and an old one does not name the log that was trimmed since.
         if kept.floor_ms > swept.floor_ms || !swept.backups.is_empty() {
             self.sweep_records(&kept, kept.floor_ms).await;

@@ -246,6 +246,24 @@ fn log_lists(world: &World, mut sweep: Sweep) -> Vec<Option<String>> {
 }
 
 #[test]
+fn only_the_first_sweep_by_a_trim_reads_all_kept_checkpoints() {
+    let requests = |checkpoints: u64, swept_ms: u64| {
+        let world = world(1, &[Vec::from_iter(1..=checkpoints), Vec::new()]);
+        let kept = Retention { floor_ms: 2_000, checkpoints: [(ShardId(1), 0)].into(), ..Retention::default() };
+        let mut sweep = Sweep::new(place(), layout(), INCARNATION, &kept).after(&Retention { floor_ms: swept_ms, ..kept.clone() });
+        let (mut calls, mut requests) = (sweep.step(0, TaskEvent::Tick), 0);
+        while let Some(Call { id, request, .. }) = calls.pop() {
+            requests += u64::from(!matches!(request, Request::List { .. }));
+            calls.extend(sweep.step(0, TaskEvent::Answered { id, answered: world.bucket.answer(0, request).result }));
+        }
+        assert_eq!(sweep.finished(), Some(0));
+        requests
+    };
+    assert_eq!(requests(100, 1_000), requests(10, 1_000) + 90);
+    assert_eq!(requests(100, 2_000), requests(10, 2_000));
+}
+
+#[test]
 fn a_sweep_starts_where_the_last_one_ended_or_a_backup_let_go() {
     let (world, life) = (world(60, &[Vec::new(), Vec::new()]), LifeId(1));
     let key = |seq| layout().key(Name::Log(INCARNATION, life, seq));
