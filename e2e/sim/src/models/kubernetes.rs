@@ -12,7 +12,7 @@ use crate::{
 use k8s_openapi::jiff::Timestamp;
 use serde_json::json;
 use std::collections::{BTreeMap, VecDeque};
-use strata_base::FeatureLevel;
+use strata_base::{FeatureLevel, ShardId};
 use strata_crds::{Archive, KVCluster, KVClusterStatus, KVLoad};
 use strata_operator::{
     names,
@@ -265,6 +265,22 @@ impl Kubernetes {
         let mut cluster = self.cluster().clone();
         let member = self.status().members.into_iter().find(|member| member.pod == pods(&cluster)[node]);
         cluster.spec.repair.accept_data_loss.extend(member.and_then(|member| Some(member.quarantine?.token)));
+        cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
+        self.keep(cluster);
+    }
+
+    /// The token that a problem offers for a gap in the archived log of a shard, unless the manifest has it.
+    pub(crate) fn offered_token(&self, shard: ShardId) -> Option<String> {
+        let cluster = self.cluster();
+        let problems = cluster.status.as_ref()?.problems.iter().filter(|problem| problem.message.contains(&shard.to_string()));
+        let tokens = problems.filter_map(|problem| problem.message.split_once("\" to spec.repair.acceptDataLoss")?.0.rsplit_once('"'));
+        tokens.map(|(_, token)| token.to_owned()).find(|token| !cluster.spec.repair.accept_data_loss.contains(token))
+    }
+
+    /// The manifest accepts the loss that a token names.
+    pub(crate) fn accept_token(&mut self, token: String) {
+        let mut cluster = self.cluster().clone();
+        cluster.spec.repair.accept_data_loss.push(token);
         cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
         self.keep(cluster);
     }

@@ -1,10 +1,11 @@
-//! A majority of a shard's disks is destroyed under load, and people declare those stores lost. Or all of them are, and nobody helps.
+//! A majority of a shard's disks is destroyed under load, and people declare those stores lost. Or all of them are, and people only accept gaps.
 //!
 //! The survivors crash at the durable steps of their recovery, and a lost store may return. Checked: every entry that a survivor or the bucket had is
-//! kept, nothing counts as archived before its fork is published, and all shards get their replicas back. A later loss of everything restores
-//! across the fork.
+//! kept up to such a gap, nothing counts as archived before its fork is published, and all shards get their replicas back. A later loss of
+//! everything restores across the fork.
 
 mod amid_split;
+mod gaps;
 
 use super::{new_archive, settle};
 use crate::{
@@ -59,7 +60,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
             .all(|node| node.disk.identity.membership.is_none() || stores.contains(&node.store()) || !node.disk.identity.banned.is_empty())
     };
     set_crash_points(&mut sim.cx, &mut sim.cluster);
-    must_live(sim.run_until(deadline, is_banned)?, || {
+    must_live(gaps::accept_until(sim, deadline, is_banned)?, || {
         format!("stores were declared lost, and are not banned: {}", sim.control.describe())
     })?;
     if let Some((node, _)) =
@@ -73,7 +74,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
         let listed = sim.cluster.catalog().recoveries;
         kept.keys().all(|shard| listed.iter().any(|of| of.shard == *shard))
     };
-    must_live(sim.run_until(deadline, |sim| is_recovered(sim) || is_unconnected(&sim.cluster))?, || {
+    must_live(gaps::accept_until(sim, deadline, |sim| is_recovered(sim) || is_unconnected(&sim.cluster))?, || {
         format!("the recovery does not end: {}; {}", sim.control.describe(), sim.cluster.describe_replicas())
     })?;
     if !is_recovered(sim) {
@@ -85,7 +86,7 @@ pub(super) fn play(sim: &mut Simulation) -> Result<bool, Violation> {
     sim.cx.counts.recoveries += kept.len() as u64;
     sim.cx.counts.disasters += u64::from(is_shard_lost);
     sim.cluster.nodes.iter_mut().for_each(|node| node.crash_point = None);
-    must_live(sim.run_until(deadline, |sim| settle::is_converged(sim).is_ok())?, || {
+    must_live(gaps::accept_until(sim, deadline, |sim| settle::is_converged(sim).is_ok())?, || {
         format!("after the recovery: {:?}", settle::is_converged(sim))
     })?;
     // The recovery of a child may be listed after all others.
