@@ -366,6 +366,32 @@ mod tests {
         }
     }
 
+    /// Hears two wall clocks that are `heard_ms` ahead, and then nobody for 15 seconds. Control and a loop must end `expected_ms` ahead, whether
+    /// they run or stall meanwhile.
+    fn check_cut_off(heard_ms: i64, own_ms: impl Fn(u64) -> i64, expected_ms: i64) {
+        for pause_ms in [50, 15_000] {
+            let mut control = ClusterClock::new(START);
+            [1, 2].into_iter().for_each(|store| control.hear(START, StoreId(store), later(0, heard_ms).wall_ms));
+            let (mut following, mut shown) = (FollowingClock::new(&control), [0; 2]);
+            for millis in (0..=15_000).step_by(pause_ms) {
+                let now = later(millis, own_ms(millis));
+                shown = [control.now_ms(now), following.now_ms(now)];
+            }
+            assert_eq!(shown, [later(15_000, expected_ms).wall_ms; 2], "read every {pause_ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_node_that_hears_nobody_does_not_follow_its_wall_clock_far_ahead() {
+        check_cut_off(0, |_| 3_600_000, 0);
+    }
+
+    #[test]
+    fn a_node_that_hears_nobody_follows_drift_and_a_jump_of_all_wall_clocks() {
+        check_cut_off(0, |millis| millis as i64 / 20, 750);
+        check_cut_off(3_600_000, |_| 3_600_000, 1_500);
+    }
+
     #[test]
     fn a_following_clock_goes_back_only_by_a_step() {
         let mut control = ClusterClock::new(START);
