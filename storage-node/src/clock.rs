@@ -101,7 +101,9 @@ impl ClusterClock {
         let elapsed = now.monotonic_ms.saturating_sub(self.slewed_at);
         if elapsed >= SLEW_DIVISOR {
             let limit = (elapsed / SLEW_DIVISOR) as i64;
-            self.offset_ms += (self.wall_median(now) - self.offset_ms).clamp(-limit, limit);
+            // Only the way forward is barred: an HLC never goes back, so it carries a time that is ahead to every later leader.
+            let forward_limit = if self.is_wall_ahead_alone(now) { 0 } else { limit };
+            self.offset_ms += (self.wall_median(now) - self.offset_ms).clamp(-limit, forward_limit);
             let is_wrong = !is_near(self.skew_ms(now), 0);
             self.wall_wrong_since = is_wrong.then(|| self.wall_wrong_since.unwrap_or(now.monotonic_ms));
             // What is left of a division by ten counts the next time.
@@ -121,7 +123,7 @@ impl ClusterClock {
         self.own_wall(now) - self.wall_median(now)
     }
 
-    /// Whether the node may lead: its shards live in the time that the others tell. One that hears nobody any more follows its own wall clock alone, and waits
+    /// Whether the node may lead: its shards live in the time that the others tell. One that hears nobody any more has only its own wall clock, and waits
     /// until it hears what time it is.
     pub fn may_lead(&self, now: Moment) -> bool {
         self.is_in_time(now) && !self.is_cut_off(now)
@@ -175,6 +177,18 @@ impl ClusterClock {
     /// Whether nobody is heard any more.
     fn is_cut_off(&self, now: Moment) -> bool {
         !self.walls.is_empty() && fresh(&self.walls, now).next().is_none()
+    }
+
+    /// Whether nobody is heard any more, and the own wall clock is further ahead of those heard last than drift explains. A stalled thread has no
+    /// fresh samples either, while its node may still lead.
+    fn is_wall_ahead_alone(&self, now: Moment) -> bool {
+        if !self.is_cut_off(now) {
+            return false;
+        }
+        let heard_at = self.walls.values().map(|(_, at)| *at).max().unwrap_or_default();
+        let drift_ms = (now.monotonic_ms.saturating_sub(heard_at) / SLEW_DIVISOR) as i64;
+        let then = Moment { monotonic_ms: heard_at, ..now };
+        fresh(&self.walls, then).all(|wall| self.own_wall(now) - drift_ms - limits::CLOCK_SKEW_MILLIS_MAX > wall)
     }
 
     /// What the offset should be: that of the median of all times that are known; of all wall clocks while none is.
