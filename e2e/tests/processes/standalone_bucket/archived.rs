@@ -201,7 +201,7 @@ fn a_folder_whose_bucket_is_gone_begins_a_new_archive() -> Result<(), Failure> {
         ground.proxy.set_mode(Mode::Refuse);
 
         node.refuses(&bucket(&other, "--path alone --abandon alone"), &["names the old path"]).await?;
-        node.refuses(&bucket(&other, "--path anew --abandon mistyped"), &["is archived", "--path alone"]).await?;
+        node.refuses(&bucket(&other, "--path anew --abandon mistyped"), &["--abandon mistyped does not match", "--abandon alone"]).await?;
         node.refuses(&bucket(&other, "--path alone/anew --abandon alone"), &["outside it"]).await?;
         look.refuses(&bucket(&other, "--path anew --abandon alone"), &["correct --data"]).await?;
         node.refuses(&bucket(&other, "--path used --abandon alone"), &["is not empty"]).await?;

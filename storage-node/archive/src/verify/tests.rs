@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
     format::{
-        documents::{Backup, ClusterDocument, Document, Retention},
+        documents::{Backup, ClusterDocument, Document, Retention, Seal},
         layout::{FileKind, LifeId, Name, ObjectId},
     },
     store::{FaultyObjects, PerMille, SimulatedObjects},
@@ -125,6 +125,25 @@ fn a_flipped_byte_in_a_file_is_found_by_reading_all_bytes() {
 }
 
 #[test]
+fn the_lost_end_of_a_sealed_log_is_missing_until_retention_passes_it() {
+    let check = |objects: u64, retention: Option<Retention>, missing: &[u64]| {
+        let world = world();
+        world.put_checkpoint(1, 7, 1, cut(0, 30));
+        let first = world.survey(PerMille::default(), 0).incarnations[&at(1)].clusters[&0].clone();
+        let mut next = ClusterDocument { number: 1, retention, ..first };
+        next.lives.retain(|named| named.life != LifeId(1));
+        next.seal(&[Seal { life: LifeId(1), objects }]);
+        world.put(Name::Cluster(IncarnationId(1), 1), next.encode());
+        let keys: BTreeSet<String> = missing.iter().map(|seq| log_key(1, *seq)).collect();
+        assert_eq!(verify(&world, Depth::Sizes, PerMille::default()).missing, keys);
+    };
+    check(1, None, &[]);
+    check(3, None, &[1, 2]);
+    check(3, Some(Retention { log: [(LifeId(1), 3)].into(), ..Retention::default() }), &[]);
+    check(3, Some(Retention { first_document: Some(1), ..Retention::default() }), &[]);
+}
+
+#[test]
 fn an_empty_path_holds_nothing() {
     let world = World { bucket: crate::store::MemoryObjects::default() };
     let report = verify(&world, Depth::Sizes, PerMille::default());
@@ -243,7 +262,10 @@ fn a_backup_with_a_gap_in_its_log_is_not_sound() {
     record_backups(&world, &[30_000, 48_000]);
     let report = verify(&world, Depth::Bytes, PerMille::default());
     assert!(report.backups[0].bytes.is_ok() && !report.is_sound(), "{report:?}");
-    assert!(report.backups[1].bytes.as_ref().is_err_and(|why| why.contains("gap after entry 40")), "{report:?}");
+    assert!(
+        report.backups[1].bytes.as_ref().is_err_and(|why| why.contains("gap after entry 40") && why.contains("--restore-to-latest")),
+        "{report:?}"
+    );
 }
 
 #[test]
