@@ -136,7 +136,7 @@ fn as_text(report: &Report, settings: &config::Archive, is_quick: bool) -> Strin
     }
     for BackupRestorable { name, incarnation, time_ms, bytes, lost_segment } in &report.backups {
         let state = match (bytes, lost_segment) {
-            (Err(why), _) => format!("cannot be restored: {why}"),
+            (Err(why), _) => format!("cannot be restored in full: {why}"),
             (Ok(bytes), Some(key)) => format!("{bytes} bytes, but {}", lacks_cold_values(key)),
             (Ok(bytes), None) => format!("{bytes} bytes"),
         };

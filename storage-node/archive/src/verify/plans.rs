@@ -95,7 +95,11 @@ fn restorable(shard: &ShardPlan) -> ShardRestorable {
 /// A backup whose log ends at a gap is not what was backed up.
 fn bytes_if_whole(plan: &Plan) -> Result<u64, String> {
     match plan.shards.iter().find(|shard| shard.gap.is_some()) {
-        Some(torn) => Err(format!("the log of shard {} has a gap after entry {}, so writes may be missing", torn.shard, torn.cut.index)),
+        Some(torn) => Err(format!(
+            "the log of shard {} has a gap after entry {}, so writes may be missing; to accept that, restore with \
+             --restore-to-latest or onTargetBeyondEnd: RestoreToLatest",
+            torn.shard, torn.cut.index
+        )),
         None => Ok(plan.file_bytes() + plan.log_bytes()),
     }
 }

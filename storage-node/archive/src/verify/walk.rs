@@ -185,6 +185,32 @@ impl<'a> Walk<'a> {
                 }
             }
         }
+        if let Some(end) = cursor.end() {
+            self.check_seal(life, end).await;
+        }
+    }
+
+    /// Looks for the objects that the seal of a life counts from `end` on.
+    async fn check_seal(&mut self, life: LifeId, end: u64) {
+        let found = self.found;
+        // Without the newest document, a trimmed log looks like a lost one.
+        let Some(newest) = found.newest().filter(|_| !found.is_newest_lost) else { return };
+        let Some(seal) = newest.seals().into_iter().find(|seal| seal.life == life && end < seal.objects) else { return };
+        // A seal stays after retention has dropped its life.
+        if !self.source.lives_since(found, newest.first_document(), 0).await.contains(&life) {
+            return;
+        }
+        for batch in (end..seal.objects).step_by(SURVEY_CALLS_MAX) {
+            let seqs = batch..seal.objects.min(batch + SURVEY_CALLS_MAX as u64);
+            let read = join_all(seqs.clone().map(|seq| self.source.footer(life, seq))).await;
+            for (seq, object) in seqs.zip(read) {
+                match object {
+                    Object::Whole(footer) => self.check_log(footer.at, None).await,
+                    Object::Damaged => {}
+                    Object::Absent => self.findings.missing.extend([self.source.log_key(life, seq)]),
+                }
+            }
+        }
     }
 
     /// Checks every run of a log object. It is read again where `bytes` do not decode.
