@@ -46,6 +46,7 @@ pub(super) async fn open(arguments: &Arguments, config: &Config, sizes: &Sizes) 
     let folder =
         old.as_ref().map_or_else(|| Ok(Folder { name: data.display().to_string(), ..Folder::default() }), |disk| inspect(data, disk))?;
     let (clock, mut finding) = (SystemClock::start(), None);
+    check_abandon(arguments, wish.as_ref(), &folder)?;
     let next = arguments.abandon.as_ref().zip(wish.as_ref()).and_then(|(old, wish)| successor(old, wish, &folder, clock.now().wall_ms));
     let is_published = folder.is_published && next.is_none();
     let (mut founding, beginning) = loop {
@@ -117,6 +118,20 @@ fn inspect(data: &Path, disk: &Disk) -> Result<Folder, Failure> {
     // After a crash, the identity may still describe an abandoned archive.
     let is_published = identity.is_published && founding.as_ref().is_none_or(|own| own.first.archive_epoch() == identity.archive_epoch);
     Ok(Folder { name: data.display().to_string(), founding, has_joined, has_claim, is_published })
+}
+
+/// `--abandon` must name the folder's archive, unless the folder already has the new path.
+fn check_abandon(arguments: &Arguments, wish: Option<&Wish>, folder: &Folder) -> Result<(), String> {
+    let founding = folder.founding.as_ref().filter(|founding| folder.is_published && !founding.is_scratch());
+    let (Some(abandoned), Some(wish), Some(founding)) = (arguments.abandon.as_ref(), wish, founding) else { return Ok(()) };
+    let (name, path) = (&folder.name, &founding.archive.path);
+    if path == abandoned || *path == wish.archive.path {
+        return Ok(());
+    }
+    Err(format!(
+        "--abandon {abandoned} does not match the archive of the data folder {name}: use --abandon {path} to give that archive up, or \
+         correct --path or --data"
+    ))
 }
 
 /// An archive that replaces another has the same incarnation, so it would take any remains of that one for its own.

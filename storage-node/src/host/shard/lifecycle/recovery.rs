@@ -192,7 +192,8 @@ fn recovery_entry<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, end: Option<
     if let Some(end) = end.as_ref().filter(lacks) {
         let (own, archived) = (replica.applied.index, end.cut.index);
         return Err(format!(
-            "the bucket reaches entry {archived}, and its log does not connect to entry {own} of the survivor: restore the cluster, \
+            "the bucket reaches entry {archived}, and its log does not connect to entry {own} of the survivor: delete its pod and its \
+             claim to have the shard fetched, which loses the writes that only this volume has; or restore the cluster; \
              or set spec.archive.abandon to go on without the writes that only the bucket has"
         ));
     }
