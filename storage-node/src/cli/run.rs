@@ -327,6 +327,7 @@ impl Node {
     /// `announce` runs once signals lead to a clean stop.
     pub async fn until_stopped(self, announce: impl FnOnce()) -> Result<(), Failure> {
         let Node { host, counters, closing, tasks, fatal, disk, .. } = self;
+        let is_log_closed = host.is_log_closed.clone();
         let leaver = Leaver { host, counters, closing };
         let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         announce();
@@ -347,7 +348,10 @@ impl Node {
             biased;
             () = signalled() => tracing::warn!("second shutdown signal received, exiting at once"),
             failure = &mut failure => return Err(format!("during the shutdown: {failure}").into()),
-            () = leaver.leave() => disk.close().await,
+            () = leaver.leave() => {
+                is_log_closed.store(true, std::sync::atomic::Ordering::SeqCst);
+                disk.close().await;
+            }
         }
         Ok(())
     }

@@ -107,6 +107,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
         record_cache: host.record_cache(),
         integrity: Arc::default(),
         memory,
+        is_log_closed: Arc::default(),
     };
 
     let writer = LogWriter { log: log.clone(), inboxes, clock, fatal: fatal.clone() };

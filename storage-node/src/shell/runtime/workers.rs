@@ -8,7 +8,7 @@ use crate::{
 use crossbeam_channel::Receiver;
 use std::{
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
 };
 use strata_base::ShardId;
 use strata_engine::{
@@ -57,7 +57,7 @@ impl SlowWorker {
                 Slow::Purge => self.purge(),
                 Slow::StoreSyncHistory(history) => {
                     // The log then fails the next append too, which ends the process.
-                    if let Err(error) = history.store(&*self.log) {
+                    if let Some(error) = history.store(&*self.log).err().filter(|_| !self.handle.is_log_closed.load(Ordering::SeqCst)) {
                         tracing::error!(%error, "cannot store the sync history");
                     }
                 }
@@ -68,6 +68,7 @@ impl SlowWorker {
     fn purge(&self) {
         match self.log.purge() {
             Ok(late) => self.handle.give(Event::Purged { late, disk_bytes: self.log.disk_bytes() }),
+            Err(_) if self.handle.is_log_closed.load(Ordering::SeqCst) => {}
             Err(error) => tracing::warn!(%error, "cannot purge the Raft log"),
         }
         look_at_disk(&self.handle, &self.data_dir);

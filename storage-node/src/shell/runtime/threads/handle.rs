@@ -11,7 +11,10 @@ use crate::{
     shell::s3::history::ArchivedLog,
 };
 use arc_swap::{ArcSwap, Guard};
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 use strata_base::StoreId;
 use strata_node_api::{Answer, Order, Report};
 use tokio::sync::{oneshot, watch};
@@ -40,6 +43,8 @@ pub struct HostHandle {
     pub integrity: Arc<Findings>,
     /// The account of the node's memory.
     pub memory: Account,
+    /// Set just before the Raft log is closed. Workers still run then, and their writes fail.
+    pub is_log_closed: Arc<AtomicBool>,
 }
 
 impl HostHandle {
