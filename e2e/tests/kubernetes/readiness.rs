@@ -100,6 +100,8 @@ async fn probe(kube: &Kube, cluster: &KVCluster) -> Option<Result<(), String>> {
         }
         match client.ask(&redis::cmd("DBSIZE")).await {
             Err(why) if why.contains("NOAUTH") || why.contains("NOPERM") => Ok(None),
+            // A scenario has stopped the lab's DNS server. A name that does not exist gives another error, which counts.
+            Err(why) if why.contains("Temporary failure in name resolution") => Ok(None),
             reply => reply.map(|_| Some(())),
         }
     };
