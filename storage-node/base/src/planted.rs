@@ -171,6 +171,8 @@ mistakes! {
     NeededDocumentFreed = "needed-document-freed",
     /// The log between the checkpoints of a backup and its moment is trimmed.
     BackupLogRemoved = "backup-log-removed",
+    /// A restore does not compare the log that it finds with the end that its backup has recorded.
+    BackupEndIgnored = "backup-end-ignored",
     /// A review changes the record of a backup, and the next document still names the old object.
     BackupRecordStale = "backup-record-stale",
     /// The checkpoints of an earlier incarnation are removed, whatever its backups need.
