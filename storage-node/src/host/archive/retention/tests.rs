@@ -1,12 +1,14 @@
 use super::*;
+use crate::host::archive::catalog_document::follow;
 use strata_archive::{
     Place,
     format::{
         documents::{Backup, Document},
         layout::{Layout, ObjectId},
     },
-    store::Response,
+    store::{Request, Response},
 };
+use strata_node_api::{Table, TableShard, TableState};
 
 fn archive() -> (ParentReference, ClusterDocument) {
     let document = ClusterDocument::decode(include_bytes!("../../../../archive/testdata/format/v1/cluster.json")).expect("it opens");
@@ -28,7 +30,7 @@ fn a_backup_that_is_recorded_again_does_not_name_its_deleted_record() {
 
 #[test]
 fn a_shard_that_serves_is_never_gone() {
-    let default_shards = vec![strata_node_api::TableShard::serving(ShardId(1), strata_base::SlotRange::ALL)];
+    let default_shards = vec![TableShard::serving(ShardId(1), strata_base::SlotRange::ALL)];
     let mut found = Retention { gone: [ShardId(1), ShardId(2)].into(), ..Retention::default() };
     spare_serving(&mut found, &Catalog { default_shards, ..Catalog::default() });
     assert_eq!(found.gone, BTreeSet::from([ShardId(2)]));
@@ -151,4 +153,45 @@ fn no_sweep_deletes_a_record_that_the_result_of_a_review_names() {
     assert!(retaining.begin(at.clone(), &document, false, 0).is_none());
     document.retention = retaining.next(document.retention.as_ref());
     assert!(matches!(retaining.begin(at, &document, false, 0), Some(Work::Sweep(..))));
+}
+
+#[test]
+fn work_outlasts_each_step_of_a_load() {
+    for is_swept in [false, true] {
+        let (mut retaining, mut next) = with_index();
+        let known = retaining.published.clone().expect("it is read");
+        retaining.swept = known.retention.clone().filter(|_| is_swept);
+        retaining.work = Some((1, retaining.begin(archive().0, &known, false, 0).expect("work is due")));
+        let mut outlasts = |tables: &[(u8, TableState)]| {
+            let table = |&(id, state): &(u8, TableState)| {
+                let shards = vec![TableShard::serving(ShardId(id.into()), strata_base::SlotRange::ALL)];
+                Table { id: strata_base::TableId(id.into()), name: "features".into(), state, shards, load: None }
+            };
+            follow(&mut next, &Catalog { tables: tables.iter().map(table).collect(), ..Catalog::default() }, 30_000);
+            next.number += 1;
+            retaining.note_published(Arc::new(next.clone()));
+            retaining.work.is_some()
+        };
+        assert!(outlasts(&[(2, TableState::Staged)]));
+        assert!(outlasts(&[(2, TableState::Serving)]));
+        assert!(outlasts(&[(2, TableState::Serving), (3, TableState::Staged)]));
+        assert!(outlasts(&[(2, TableState::Closing), (3, TableState::Serving)]));
+        assert!(!outlasts(&[(1, TableState::Serving)]), "a review takes a skipped id for an ended table");
+    }
+}
+
+#[test]
+fn a_due_review_waits_for_one_sweep_although_a_backup_expires_during_each() {
+    let (mut retaining, _) = with_index();
+    let mut document = retaining.published.as_deref().cloned().expect("it is read");
+    retaining.swept.clone_from(&document.retention);
+    retention_of(&mut document).backups.remove(0);
+    assert!(matches!(retaining.begin(archive().0, &document, false, 0), Some(Work::Sweep(..))));
+    let Some(Work::Sweep(_, kept)) = retaining.begin(archive().0, &document, false, 0) else { panic!("a discarded sweep does not count") };
+    let record = retention_of(&mut document).backups.remove(0).object.expect("it has a record").to_string();
+    retaining.swept = Some(kept);
+
+    let Some(Work::Review(mut review)) = retaining.begin(archive().0, &document, false, 0) else { panic!("the review has its turn") };
+    let call = review.step(0, TaskEvent::Tick).pop().expect("it reads records first");
+    assert!(matches!(call.request, Request::Get { key, .. } if key.contains(&record)), "a record that it did not keep would pin all log");
 }
