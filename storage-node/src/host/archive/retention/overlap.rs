@@ -1,15 +1,17 @@
-//! A review or a sweep can take longer than the time between two backups or restarts, so it goes on under their cluster documents.
+//! A review or a sweep can take longer than the time between two backups, loads or restarts, so it goes on under their cluster documents.
 //!
 //! | meanwhile | review | sweep |
 //! | --- | --- | --- |
 //! | a backup is pinned or recorded | is void if it has passed the backup | a backup is recorded only if all that it needs is kept |
 //! | a backup is released | keeps too much | keeps too much |
+//! | a table is created | keeps all log of a table that is newer than its document | deletes only from shards that were reviewed |
+//! | a table begins or ceases to serve | decides only by times up to its floor | keeps too much |
 //! | a life begins | its document still counts afterwards | deletes only log that was reviewed |
 //!
 //! Only one kind of work runs at a time, so no other writes or deletes a record or an index meanwhile.
 
 use super::{Retaining, Work};
-use strata_archive::format::documents::{Backup, ClusterDocument, Retention};
+use strata_archive::format::documents::{Backup, ClusterDocument, Retention, TableDocument};
 use strata_base::ShardId;
 
 impl Work {
@@ -19,10 +21,21 @@ impl Work {
     }
 }
 
-/// The expanded form of `next`, if it has the floor, tables, shards, forks and index of `known`.
-fn expand_if_alike(known: &ClusterDocument, next: &ClusterDocument) -> Option<ClusterDocument> {
-    let [before, after] = [known, next].map(|document| Vec::from_iter(document.shards.iter().map(|shard| (shard.shard, &shard.forks))));
-    if known.floor_ms() != next.floor_ms() || known.tables != next.tables || before != after {
+/// Whether `next` has the floor of `known`, and the same tables up to `wanted_ms`, with their shards and forks. It may add newer tables.
+fn is_alike(known: &ClusterDocument, next: &ClusterDocument, wanted_ms: u64) -> bool {
+    let last = known.tables.iter().map(|table| table.table).max();
+    let past = |table: &TableDocument| [table.lifetime.since_ms, table.lifetime.until_ms].map(|time| time.filter(|ms| *ms <= wanted_ms));
+    let [before, after] = [known, next].map(|document| {
+        let tables = document.tables.iter().filter(|table| Some(table.table) <= last).map(|table| (table.table, past(table)));
+        let shards = document.shards.iter().filter(|shard| Some(shard.table) <= last).map(|shard| (shard.shard, &shard.forks));
+        (document.floor_ms(), Vec::from_iter(tables), Vec::from_iter(shards))
+    });
+    before == after
+}
+
+/// The expanded form of `next`, if it [is alike](is_alike) and has the index of `known`.
+fn expand_if_alike(known: &ClusterDocument, next: &ClusterDocument, wanted_ms: u64) -> Option<ClusterDocument> {
+    if !is_alike(known, next, wanted_ms) {
         return None;
     }
     let mut next = next.clone();
@@ -43,7 +56,7 @@ impl Retaining {
     /// Returns the expanded document if a review or a sweep goes on under it. Discards one that cannot.
     pub(super) fn carry_work_over(&mut self, next: &ClusterDocument) -> Option<ClusterDocument> {
         let work = self.work.take_if(|(_, work)| work.may_overlap())?;
-        let expanded = expand_if_alike(self.published.as_deref()?, next).filter(|expanded| !must_make_room(expanded))?;
+        let expanded = expand_if_alike(self.published.as_deref()?, next, self.wanted_ms).filter(|expanded| !must_make_room(expanded))?;
         self.work = Some(work);
         Some(expanded)
     }
