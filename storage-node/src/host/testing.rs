@@ -14,7 +14,7 @@ use std::sync::Arc;
 use strata_base::{IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::{
     identity::{Identity, Membership},
-    log::{LogBatch, LogState, LogStore, MemoryLogStore, ReplicaBatch},
+    log::{LogBatch, LogState, LogStore, MemoryLogStore, ReplicaBatch, sync_history::SyncHistory},
     tablet::MemoryTabletStore,
 };
 use strata_kv::{
@@ -156,11 +156,15 @@ impl Leader {
 
 /// Gives a running host a bucket.
 pub(super) fn add_bucket(host: &mut Host<()>, tier: TierSettings) {
+    add_known_bucket(host, tier, &SyncHistory::default());
+}
+
+/// Like [`add_bucket`], with what an earlier process has stored about the archive.
+pub(super) fn add_known_bucket(host: &mut Host<()>, tier: TierSettings, history: &SyncHistory) {
     host.machines.values_mut().for_each(|machine| machine.env.settings.tier = Some(tier.clone()));
     let env = Env::new(host.env().settings.clone(), host.env().log.clone(), host.env().now);
     host.state_mut().placement = Arc::new(Placement::new(&env.settings, vec![ShardId(1)]));
-    let archiver =
-        Machine::open(MachineId::Archiver, env, Arc::new(host.state_mut().clone()), &MemoryTabletStore::default(), &Default::default());
+    let archiver = Machine::open(MachineId::Archiver, env, Arc::new(host.state_mut().clone()), &MemoryTabletStore::default(), history);
     host.machines.insert(MachineId::Archiver, archiver.expect("it opens nothing"));
     host.share_state();
     host.exchange_states(Moment::default());

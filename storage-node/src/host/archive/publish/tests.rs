@@ -5,7 +5,7 @@ use crate::{
     clock::Moment,
     host::{
         Effect, Event, Host, HostEvent, TierSettings,
-        testing::{add_bucket, host_with_voters},
+        testing::{add_known_bucket, host_with_voters},
     },
 };
 use strata_archive::{
@@ -20,7 +20,7 @@ use strata_archive::{
     write::log::WhenFull,
 };
 use strata_base::{Hlc, IncarnationId, StoreId};
-use strata_engine::identity::Membership;
+use strata_engine::{identity::Membership, log::sync_history::SyncHistory};
 use strata_node_api::ArchiveClaim;
 
 const INCARNATION: IncarnationId = IncarnationId(2);
@@ -58,6 +58,10 @@ struct Node {
 
 impl Node {
     fn new(voters: u64) -> Node {
+        Node::with_history(voters, &SyncHistory::default())
+    }
+
+    fn with_history(voters: u64, history: &SyncHistory) -> Node {
         let mut host = host_with_voters(voters);
         host.join(Membership { cluster: first().cluster, incarnation: INCARNATION });
         let settings = TierSettings {
@@ -74,7 +78,7 @@ impl Node {
             cold_after_ms: None,
             read_only: false,
         };
-        add_bucket(&mut host, settings);
+        add_known_bucket(&mut host, settings, history);
         host.open_archive(claim("first"));
         host.state_mut().is_time_known = true;
         Node { host, bucket: MemoryObjects::default(), now_ms: 0, denies_lists: false, held: None, cleanup: None, logged: Vec::new() }
@@ -333,6 +337,21 @@ fn a_hole_behind_the_same_endpoint_stops_confirmations_and_then_calls_for_a_chec
         let term = cx.shards.status(ShardId(1)).expect("it was created").term;
         assert!(archiver.state.may_have_hole(ShardId(1), term) && archiver.copy_problem().is_some());
         assert_eq!(archiver.may_begin(&mut cx, ShardId(1)), wants_checkpoint);
+    }
+}
+
+#[test]
+fn a_restarted_node_soon_searches_for_holes_and_a_new_one_waits() {
+    for endpoint in [Some(crc32fast::hash(b"store")), None] {
+        let mut history = SyncHistory::default();
+        history.archive.endpoint = endpoint;
+        let mut node = Node::with_history(1, &history);
+        node.run(10);
+        node.assert_archives();
+        assert!(!node.host.archiver().0.state.memory.is_copy, "the endpoint has not changed");
+        node.upload_as_earlier(1);
+        node.run(35);
+        assert_eq!(node.host.archiver().0.copy_problem().is_some(), endpoint.is_some());
     }
 }
 
