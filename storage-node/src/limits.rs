@@ -576,6 +576,9 @@ pub const CLAIM_AGAIN_MILLIS: u64 = 60_000;
 /// shard whose files have more parts than this, the number of parts counts: the files then take longer than the log.
 pub const CHECKPOINT_LOG_OBJECTS: u64 = 4_096;
 
+/// Pause between a restart and the first search for holes in the bucket, in milliseconds. Elections should be over, since each calls for another plan.
+pub const RESTART_SEARCH_MS: u64 = 30_000;
+
 /// Checkpoints of one node at the same time: their uploads share its network.
 pub const CHECKPOINTS_MAX: usize = 2;
 

@@ -460,6 +460,7 @@ fn tier_settings(config: &Config, sizes: &Sizes, archive: &Archive, read_only: b
         },
         checkpoint_interval_ms: Some(config.checkpoint.interval_seconds * 1_000).filter(|interval| *interval > 0),
         checkpoint_log_objects: limits::CHECKPOINT_LOG_OBJECTS,
+        restart_search_ms: Some(limits::RESTART_SEARCH_MS),
         replay_threads: Shares::of(sizes.plan.account_bytes as usize).replay_threads(cores),
         part_bytes: PART_BYTES,
         cold_after_ms: config.tiering.as_ref().map(|tiering| tiering.cold_after_seconds * 1_000),

@@ -87,6 +87,8 @@ pub(crate) struct Archiver {
 
 impl Archiver {
     pub(super) fn new(settings: TierSettings, memory: ArchiveMemory, account: &Account) -> Archiver {
+        // A store that has used the archive may restart too often to see a whole period. A new one is busy with a restore or with copies.
+        let hole_watch = HoleWatch::new(memory.endpoint.and(settings.restart_search_ms));
         Archiver {
             state: ArchiveState { memory, ..ArchiveState::default() },
             settings,
@@ -99,7 +101,7 @@ impl Archiver {
             backfill: Backfill::default(),
             recovering: Recovering::default(),
             copy_check: None,
-            hole_watch: HoleWatch::default(),
+            hole_watch,
             has_hole: false,
             calls: ObjectCalls::default(),
             lives: BTreeMap::new(),

@@ -111,6 +111,8 @@ pub struct TierSettings {
     pub checkpoint_interval_ms: Option<u64>,
     /// After how many log objects of a node every shard is checkpointed: [`limits::CHECKPOINT_LOG_OBJECTS`], but in a simulation.
     pub checkpoint_log_objects: u64,
+    /// The pause between a restart and the first search for holes, in milliseconds; none: as between two searches.
+    pub restart_search_ms: Option<u64>,
     /// The number of threads that replay the log in a restore; at least 1.
     pub replay_threads: usize,
     /// The size of a part of an upload or of a ranged read, in bytes: [`PART_BYTES`](strata_archive::limits::PART_BYTES), but in a simulation.

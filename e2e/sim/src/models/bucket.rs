@@ -64,6 +64,7 @@ pub(crate) fn settings(options: &Options) -> TierSettings {
         when_full: if drops { WhenFull::DropAndRecordGap } else { WhenFull::RefuseWrites },
         checkpoint_interval_ms: Some(4_000),
         checkpoint_log_objects: 20,
+        restart_search_ms: None,
         source_store: None,
         replay_threads: 1,
         part_bytes: options.part_bytes.unwrap_or(PART_BYTES),

@@ -53,6 +53,8 @@ pub struct HoleWatch {
     round: u64,
     /// The shards when the latest round began.
     shards: Shards,
+    /// The pause before the first round, if it is not the usual period.
+    first_pause_ms: Option<u64>,
     /// When the next round begins, or one whose requests fail is replaced.
     due_ms: Option<u64>,
     /// Of the last round, if the bucket could be restored then.
@@ -61,9 +63,15 @@ pub struct HoleWatch {
 }
 
 impl HoleWatch {
-    /// Whether a round should begin. The first is due one period after the first call, when the elections of a restart are over.
+    /// A watch whose first round is due after this pause, or else after the usual period.
+    pub fn new(first_pause_ms: Option<u64>) -> HoleWatch {
+        HoleWatch { first_pause_ms, ..HoleWatch::default() }
+    }
+
+    /// Whether a round should begin. The first pause counts from the first call.
     pub fn is_due(&mut self, now_ms: u64) -> bool {
-        *self.due_ms.get_or_insert(now_ms + WATCH_PERIOD_MS) <= now_ms && self.task.as_ref().is_none_or(|task| task.problem().is_some())
+        let first_ms = now_ms + self.first_pause_ms.unwrap_or(WATCH_PERIOD_MS);
+        *self.due_ms.get_or_insert(first_ms) <= now_ms && self.task.as_ref().is_none_or(|task| task.problem().is_some())
     }
 
     /// Why the running round does not get on, while the store fails.

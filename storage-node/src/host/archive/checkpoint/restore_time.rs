@@ -103,6 +103,7 @@ mod tests {
                 when_full: WhenFull::RefuseWrites,
                 checkpoint_interval_ms: Some(u64::MAX),
                 checkpoint_log_objects: u64::MAX,
+                restart_search_ms: None,
                 source_store: None,
                 replay_threads: 1,
                 part_bytes: 1 << 20,

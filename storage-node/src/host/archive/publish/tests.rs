@@ -72,6 +72,7 @@ impl Node {
             when_full: WhenFull::RefuseWrites,
             checkpoint_interval_ms: None,
             checkpoint_log_objects: u64::MAX,
+            restart_search_ms: Some(crate::limits::RESTART_SEARCH_MS),
             source_store: None,
             replay_threads: 1,
             part_bytes: 1 << 20,

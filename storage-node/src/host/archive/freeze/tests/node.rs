@@ -113,6 +113,7 @@ impl Node {
                 when_full: WhenFull::RefuseWrites,
                 checkpoint_interval_ms: None,
                 checkpoint_log_objects: u64::MAX,
+                restart_search_ms: None,
                 source_store: None,
                 replay_threads: 1,
                 part_bytes: PART_BYTES,
