@@ -59,6 +59,8 @@ pub(crate) struct Retaining {
     reviewed_pins: BTreeMap<ShardId, u64>,
     /// What was swept by last.
     swept: Option<Retention>,
+    /// Whether a review was due when the last sweep began. A backup may expire during each sweep, so the review waits for no second one.
+    has_review_waited: bool,
     /// What the last sweep that came to its end was by. The next one starts there. A new leader has none, and so finds what others missed.
     cleared: Option<Retention>,
     /// Why the last sweep was given up; none where it came to its end.
@@ -125,6 +127,11 @@ impl Retaining {
             // The result may name the record of a released backup, which the next document adopts if the backup is recorded again.
             _ if self.found.is_some() => return None,
             Some(kept) if self.is_sweep_next(kept, is_review_due && !is_splitting) => {
+                self.has_review_waited = is_review_due;
+                if is_review_due {
+                    // Even if this sweep is discarded, it may have deleted backups that the last one kept.
+                    self.swept = None;
+                }
                 let sweep = Sweep::new(place, layout, incarnation, kept).with_documents(document);
                 Work::Sweep(Box::new(sweep.after(self.cleared.as_ref().unwrap_or(&Retention::default()))), kept.clone())
             }
@@ -135,6 +142,7 @@ impl Retaining {
                 let mut document = document.clone();
                 if let Some(swept) = document.retention.as_mut().filter(|_| self.failure.is_none()) {
                     swept.gone.clear();
+                    self.include_unswept(swept);
                 }
                 Work::Review(Box::new(Review::new(Subject {
                     place,

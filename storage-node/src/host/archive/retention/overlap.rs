@@ -78,9 +78,20 @@ impl Retaining {
     /// Whether to sweep now. Each backup changes what is kept, so a due review goes first once this floor was swept.
     pub(super) fn is_sweep_next(&self, kept: &Retention, is_review_due: bool) -> bool {
         let Some(swept) = self.swept.as_ref().filter(|swept| swept.floor_ms == kept.floor_ms) else { return true };
-        // A review does not pass a released backup until a sweep has deleted its record.
-        let holds_review_back =
-            |old: &Backup| old.time_ms < self.wanted_ms && kept.backups.binary_search_by_key(&old.id(), Backup::id).is_err();
-        swept != kept && (!is_review_due || self.failure.is_some() || swept.backups.iter().any(holds_review_back))
+        let must_wait = !self.has_review_waited && self.unswept_backups(kept).next().is_some();
+        swept != kept && (!is_review_due || self.failure.is_some() || must_wait)
+    }
+
+    /// The old backups that were released since the last sweep began. A review does not pass a record that its document lacks.
+    fn unswept_backups(&self, kept: &Retention) -> impl Iterator<Item = &Backup> {
+        let old = self.swept.iter().flat_map(|swept| &swept.backups).filter(move |backup| backup.time_ms < self.wanted_ms);
+        old.filter(move |backup| kept.backups.binary_search_by_key(&backup.id(), Backup::id).is_err())
+    }
+
+    /// Has a review take those backups as if they were released after its start. No sweep has touched them, and the next document drops them.
+    pub(super) fn include_unswept(&self, kept: &mut Retention) {
+        let unswept = Vec::from_iter(self.unswept_backups(kept).cloned());
+        kept.backups.extend(unswept);
+        kept.backups.sort_by(|one, other| one.id().cmp(&other.id()));
     }
 }
