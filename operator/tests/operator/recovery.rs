@@ -3,7 +3,7 @@
 use crate::{jobs::serving, tables::pass};
 use strata_base::{FeatureLevel, Hlc, ShardId};
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_node_api::{OrderKind, Recovery, Report, ShardReport, ShardRole, Split, SplitPoint, Survivor, TableShard};
+use strata_node_api::{MemberRole, OrderKind, Recovery, Report, ShardReport, ShardRole, Split, SplitPoint, Survivor, TableShard};
 use strata_operator::{decide::decide, decision::Act, observation::Observation};
 
 /// The last pods are silent, and the stores of the last pods are named.
@@ -81,6 +81,24 @@ fn split(report: &mut Report, level: u32, is_applied: bool) {
 fn both_halves_of_an_unpublished_split_can_be_recovered() {
     assert_eq!(outcome(2, 2, |report| split(report, 8, true)), (1, String::new()));
     assert_eq!(outcome(2, 2, |report| split(report, 7, true)).0, 0, "an older node would not fork the child's archive");
+}
+
+#[test]
+fn a_survivor_that_has_passed_an_unpublished_split_needs_a_replica_of_the_child() {
+    for (has_child, expected) in [(true, (2, false)), (false, (0, true))] {
+        let mut seen = after_loss(1, 1, |_| {});
+        // A learner from before the split still reports the upper slots.
+        let learner = seen.reports["orders-b-0"].store;
+        for report in seen.reports.values_mut() {
+            let (has_split, parent) = (report.store != learner, &mut report.shards[1]);
+            parent.members.iter_mut().filter(|member| member.store == learner).for_each(|member| member.role = MemberRole::Learner);
+            parent.last_index += u64::from(has_split);
+            split(report, 8, has_split);
+            report.shards.retain(|held| has_child || held.shard != ShardId(99));
+        }
+        let (bans, refusal) = decided(&seen);
+        assert_eq!((bans, refusal.contains("middle of a split")), expected, "{refusal}");
+    }
 }
 
 /// Publishes a split that the survivor has not applied.

@@ -1,4 +1,4 @@
-//! The beginning and the gaps of `status.recovery`.
+//! The beginning, the gaps and the restore estimate of `status.recovery`.
 
 use crate::{
     decide::seen_after,
@@ -60,4 +60,18 @@ fn a_gap_outlives_its_leader_until_the_floor_passes_its_checkpoint() {
     replicas(&mut seen).flat_map(|held| &mut held.archive).for_each(|archive| archive.gaps.clear());
     assert_eq!(recovery(&mut seen, 39_000).gaps, gaps);
     assert_eq!(recovery(&mut seen, 40_000).gaps, gaps[..1], "the other shard has no checkpoint");
+}
+
+#[test]
+fn the_restore_estimate_is_that_of_the_slowest_node_and_stays_while_none_has_one() {
+    let mut seen = adopted();
+    let archive = seen.reports["orders-a-0"].archive.clone().expect("it archives");
+    for (reported, expected) in
+        [([None; 3], None), ([Some(9_000), Some(74_001), None], Some(75)), ([None; 3], Some(75)), ([Some(2_000); 3], Some(2))]
+    {
+        for (report, millis) in seen.reports.values_mut().zip(reported) {
+            report.archive.get_or_insert_with(|| archive.clone()).restore_millis = millis;
+        }
+        assert_eq!(recovery(&mut seen, 0).estimated_restore_seconds, expected);
+    }
 }
