@@ -162,6 +162,10 @@ impl World {
 
     /// After a failure: nothing of any cluster stays. What goes wrong here shows in the next story.
     pub async fn start_over(&self) {
+        // A scenario that is cut off does not release what it holds.
+        for component in ["coredns", "kube-scheduler"] {
+            drop(self.lab.release(component).await);
+        }
         for machine in ["node-1", "node-2", "node-3"] {
             drop(self.lab.thaw(machine).await);
             drop(self.lab.heal(machine).await);
