@@ -121,6 +121,8 @@ pub enum Moment {
     Backup {
         /// The number of the checkpoint of each shard.
         checkpoints: BTreeMap<ShardId, u64>,
+        /// The fork epoch and index behind which each shard has no write of the backup, if known.
+        ends: BTreeMap<ShardId, (u64, u64)>,
         /// Up to when the log counts, in milliseconds since the Unix epoch.
         until_millis: u64,
     },
@@ -437,7 +439,9 @@ impl Moment {
             Moment::Named(name) => Target::Named(name.clone()),
             Moment::Latest | Moment::LatestExcept(_) => Target::Latest,
             Moment::Time(millis) => Target::Time(*millis),
-            Moment::Backup { checkpoints, until_millis } => Target::Backup { checkpoints: checkpoints.clone(), until_ms: *until_millis },
+            Moment::Backup { checkpoints, ends, until_millis } => {
+                Target::Backup { checkpoints: checkpoints.clone(), ends: ends.clone(), until_ms: *until_millis }
+            }
         }
     }
 }

@@ -162,7 +162,7 @@ fn of_backup(backup: &KVBackup) -> Result<(Moment, Option<IncarnationId>), Troub
         let message = format!("the KVBackup {} is {:?}: only a Complete one can be restored", backup.name_any(), status.phase);
         return Err((ErrorClass::ReferenceMissing, message));
     };
-    Ok((Moment::Backup { checkpoints, until_millis }, incarnation))
+    Ok((Moment::Backup { checkpoints, ends: backup_ends(&status), until_millis }, incarnation))
 }
 
 /// The moment of a backup whose data is in the bucket, in milliseconds since the Unix epoch. It may still await its record.
@@ -176,6 +176,13 @@ pub(crate) fn backup_moment(status: &KVBackupStatus) -> Option<u64> {
 pub(crate) fn backup_contents(status: &KVBackupStatus) -> Option<(u64, BTreeMap<ShardId, u64>)> {
     let checkpoints = status.checkpoints.iter().map(|kept| Some((kept.shard.parse().ok()?, u64::try_from(kept.number).ok()?)));
     Some((backup_moment(status)?, checkpoints.collect::<Option<_>>()?))
+}
+
+/// The [end](strata_node_api::ShardReport::backup_end) of each shard of a backup. Empty for one from below feature level 10.
+pub(crate) fn backup_ends(status: &KVBackupStatus) -> BTreeMap<ShardId, (u64, u64)> {
+    let number = |number: Option<i64>| u64::try_from(number?).ok();
+    let shards = status.checkpoints.iter();
+    shards.filter_map(|kept| Some((kept.shard.parse().ok()?, (number(kept.end_fork_epoch)?, number(kept.end_index)?)))).collect()
 }
 
 /// The next question to ask, for a cluster that has not begun; none when the answers suffice or are waited for.

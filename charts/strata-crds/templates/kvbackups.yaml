@@ -89,6 +89,16 @@ spec:
                       description: Size of the checkpoint's files in bytes.
                       format: int64
                       type: integer
+                    endForkEpoch:
+                      description: Which history of the shard `endIndex` belongs to. Each forced recovery begins a new one.
+                      format: int64
+                      nullable: true
+                      type: integer
+                    endIndex:
+                      description: No write of the backup lies behind this index of the shard's log. Set from feature level 10 on.
+                      format: int64
+                      nullable: true
+                      type: integer
                     lastWriteMillis:
                       default: 0
                       description: The checkpoint holds the state of its shard as of this time, in milliseconds since the Unix epoch.

@@ -18,7 +18,7 @@ use strata_archive::{
     store::ObjectError,
     verify::{Depth, Report as BucketReport},
 };
-use strata_base::{Epoch, Hlc, IncarnationId, ShardId, SlotRange, StreamRole, TableId};
+use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, StreamRole, TableId};
 use strata_node::{
     config,
     shell::{
@@ -213,6 +213,23 @@ impl ProcessCluster {
         wait::until(BUCKET_DEADLINE, "all that was acknowledged is archived", async || {
             let recovery = self.recovery().await;
             if recovery.latest() > now { Ok(recovery) } else { Err(format!("{recovery:?}; now is {now}; {}", self.archives().await)) }
+        })
+        .await
+    }
+
+    /// Waits until the shards of a backup are archived up to its moment, and returns their ends if the feature level records them.
+    pub async fn backup_ends(
+        &self,
+        checkpoints: &BTreeMap<ShardId, u64>,
+        time_millis: u64,
+    ) -> Result<BTreeMap<ShardId, (u64, u64)>, Failure> {
+        if self.catalog().await.feature_level < FeatureLevel::BACKUP_ENDS {
+            return Ok(BTreeMap::new());
+        }
+        wait::until(BUCKET_DEADLINE, "each leader knows the end of the backup", async || {
+            let view = self.view().await;
+            let end_of = |shard: &ShardId| Some((*shard, view.leader(*shard)?.1.backup_end(time_millis)?));
+            checkpoints.keys().map(end_of).collect::<Option<BTreeMap<_, _>>>().ok_or_else(|| format!("one is not at {time_millis}"))
         })
         .await
     }

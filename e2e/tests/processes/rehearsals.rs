@@ -42,7 +42,8 @@ async fn back_up(scene: &Scene) -> Result<Vec<String>, Failure> {
     write(scene, "after").await?;
     let time_millis = cluster.until_archived().await?.latest();
     let backup = RecordedBackup { name: "nightly".to_owned(), time_millis, namespace_uid: String::new() };
-    let order = OrderKind::RecordBackup { backup, checkpoints };
+    let ends = cluster.backup_ends(&checkpoints, backup.time_millis).await?;
+    let order = OrderKind::RecordBackup { backup, checkpoints, ends };
     wait::until(DEADLINE, "the backup is recorded", async || cluster.order_path_holder(order.clone()).await).await?;
     Ok(flags)
 }

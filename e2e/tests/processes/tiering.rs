@@ -351,10 +351,12 @@ async fn back_up_with_twins(scene: &Scene, name: &str, twins: usize) -> Result<R
     ask(&mut scene.client(Door::Plain, 0), &[b"SET", b"backup", name.as_bytes()]).await?;
     let time_millis = scene.cluster.until_archived().await?.latest();
     let backup = RecordedBackup { name: name.to_owned(), time_millis, namespace_uid: String::new() };
+    let ends = scene.cluster.backup_ends(&checkpoints, time_millis).await?;
     let is_recorded = wait::until(MOVED_DEADLINE, "the backup is recorded", async || {
         let mut all = Ok(());
         for name in (0..twins).map(|twin| format!("{name}-{twin}")).chain([name.to_owned()]) {
-            let order = OrderKind::RecordBackup { backup: RecordedBackup { name, ..backup.clone() }, checkpoints: checkpoints.clone() };
+            let backup = RecordedBackup { name, ..backup.clone() };
+            let order = OrderKind::RecordBackup { backup, checkpoints: checkpoints.clone(), ends: ends.clone() };
             all = all.and(scene.cluster.order_path_holder(order).await);
         }
         all

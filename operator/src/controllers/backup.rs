@@ -28,7 +28,7 @@ use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
 use strata_archive::format::documents::{BackupRefusal, ClusterDocument, Document};
-use strata_base::{Epoch, ShardId};
+use strata_base::{Epoch, FeatureLevel, ShardId};
 use strata_crds::{BackupCheckpoint, ErrorClass, JobPhase, KVBackup, KVBackupStatus, time_of_millis};
 use strata_node_api::{ObjectProblem, Order, OrderKind, ShardReport, ShardRole};
 
@@ -246,12 +246,28 @@ fn go_on(
     let last_write = status.checkpoints.iter().map(|kept| kept.last_write_millis).chain(digested).max().unwrap_or_default();
     let moment = started.max(u64::try_from(last_write).unwrap_or_default());
     let latest = of_cluster.recovery.and_then(|recovery| recovery.latest);
-    if latest.is_some_and(|latest| latest.0 >= time_of_millis(moment).0) {
+    if latest.is_some_and(|latest| latest.0 >= time_of_millis(moment).0) && note_ends(seen, &life, moment, status) {
         // The moment is persisted before its record is ordered.
         status.time = Some(time_of_millis(moment));
         return Err(Held::Works(RECORDING.to_owned()));
     }
     Err(uploading(seen, &life, "the log up to the last checkpoint is being uploaded"))
+}
+
+/// Notes the end of each shard, if the feature level records them. Returns false, and notes none, while a leader cannot tell.
+fn note_ends(seen: &Observation, life: &Life, moment: u64, status: &mut KVBackupStatus) -> bool {
+    if tables::catalog(seen).feature_level < FeatureLevel::BACKUP_ENDS {
+        return true;
+    }
+    let with_end = |kept: &BackupCheckpoint| {
+        let shard: ShardId = kept.shard.parse().ok()?;
+        let replicas = life::ours(seen, life).flat_map(|(_, report)| &report.shards).filter(|held| held.shard == shard);
+        let (fork_epoch, index) = replicas.filter_map(|held| held.backup_end(moment)).max()?;
+        Some(BackupCheckpoint { end_fork_epoch: i64::try_from(fork_epoch).ok(), end_index: i64::try_from(index).ok(), ..kept.clone() })
+    };
+    let Some(checkpoints) = status.checkpoints.iter().map(with_end).collect::<Option<Vec<_>>>() else { return false };
+    status.checkpoints = checkpoints;
+    true
 }
 
 /// Whether a cluster that still depends on its source may need an ancestor below another path. The document names only the parent, which
@@ -332,5 +348,6 @@ fn covering(held: &ShardReport, started: u64) -> Option<BackupCheckpoint> {
         number: number(checkpoint.number),
         bytes: number(checkpoint.bytes),
         last_write_millis: number(checkpoint.at.hlc.millis()),
+        ..BackupCheckpoint::default()
     })
 }

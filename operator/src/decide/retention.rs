@@ -70,7 +70,8 @@ pub(crate) fn record_backup(seen: &Observation, name: String, status: &KVBackupS
     let (pod, store, _) = path_holder(seen, &life)?;
     let reason = format!("record backup {name} in the bucket");
     let backup = RecordedBackup { name, time_millis, namespace_uid: seen.namespace_uid.clone() };
-    Some(orders::order(&life, Epoch(state.epoch), pod.clone(), store, OrderKind::RecordBackup { backup, checkpoints }, reason))
+    let kind = OrderKind::RecordBackup { backup, checkpoints, ends: origin::backup_ends(status) };
+    Some(orders::order(&life, Epoch(state.epoch), pod.clone(), store, kind, reason))
 }
 
 fn is_record_of(record: &RecordedBackup, backup: &KVBackup) -> bool {

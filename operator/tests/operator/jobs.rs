@@ -400,7 +400,13 @@ fn the_archive_keeps_its_retention_and_what_backups_and_restores_need() {
         assert_eq!(trimmed(&seen), Some((day, vec![])), "two days ago its cluster had {parent_bytes} bytes here, and was {ready}");
     }
 
-    let checkpoint = |shard: u64, number| BackupCheckpoint { shard: ShardId(shard).to_string(), number, bytes: 1, last_write_millis: 1 };
+    let checkpoint = |shard: u64, number| BackupCheckpoint {
+        shard: ShardId(shard).to_string(),
+        number,
+        bytes: 1,
+        last_write_millis: 1,
+        ..Default::default()
+    };
     let backup = |started: u64, numbers: [i64; 2]| {
         let checkpoints = vec![checkpoint(1, numbers[0]), checkpoint(2, numbers[1])];
         backup_of(Some(KVBackupStatus { started_at: Some(time_of_millis(started * DAY_MILLIS)), checkpoints, ..KVBackupStatus::default() }))
@@ -443,7 +449,8 @@ fn a_backup_holds_the_floor_until_it_is_recorded_and_is_released_only_if_it_was_
     let uid = seen.namespace_uid.clone();
     seen.now = at(86_400_000 + 90_000);
     seen.cluster.spec.archive.as_mut().expect("it archives").retention = Some(Period("24h".to_owned()));
-    let checkpoints = vec![BackupCheckpoint { shard: ShardId(1).to_string(), number: 3, bytes: 1, last_write_millis: 7_400 }];
+    let checkpoints =
+        vec![BackupCheckpoint { shard: ShardId(1).to_string(), number: 3, bytes: 1, last_write_millis: 7_400, ..Default::default() }];
     let (started_at, time) = (Some(time_of_millis(5_000)), Some(time_of_millis(7_000)));
     let complete = KVBackupStatus { phase: JobPhase::Complete, started_at, time, checkpoints, ..KVBackupStatus::default() };
     seen.backups = vec![backup_of(Some(complete.clone()))];

@@ -258,3 +258,30 @@ fn only_a_waiting_job_with_other_settings_is_replaced() {
     let phases = ["{phase: Pending}", "{phase: Running}", "{phase: Succeeded}", "{phase: Failed}"];
     assert_eq!(phases.map(|phase| rehearsal::awaits_pod(&[pod_with(phase)])), [true, false, false, false]);
 }
+
+#[test]
+fn from_level_10_on_a_backup_waits_for_its_ends_and_keeps_them() {
+    for (level, expected) in [(9, vec![]), (10, vec![(0, 12); 2])] {
+        let mut seen = serving();
+        seen.cluster.status.get_or_insert_default().recovery =
+            Some(RecoveryStatus { latest: Some(time_of_millis(9_000)), ..RecoveryStatus::default() });
+        for report in seen.reports.values_mut() {
+            report.tables.get_or_insert_default().catalog.feature_level = strata_base::FeatureLevel(level);
+            report.archive.iter_mut().for_each(|archive| archive.claim = strata_node_api::ClaimState::Taken);
+        }
+        let mut object: KVBackup = yaml("{metadata: {name: one}, spec: {clusterRef: {name: orders}}}");
+        pass(5_000, &mut object, &seen);
+        for (archived, recovery_latest_millis) in [(10, 5_999), (12, 6_000), (20, 9_000)] {
+            for held in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
+                let at = ShardOrigin { shard: held.shard, fork_epoch: 0, index: 9, term: 6, hlc: Hlc::from_millis(6_000) };
+                held.checkpoint = Some(CheckpointReport { number: 1, at, covers_millis: 6_000, bytes: 100 });
+                held.archive = Some(ShardArchive { archived, recovery_latest_millis, lag_millis: 0, bytes_at_risk: 0, gaps: Vec::new() });
+            }
+            pass(9_000, &mut object, &seen);
+        }
+        let orders = backup::decide(time_of_millis(9_000).0, &object, Some(&seen)).orders;
+        let [Act::Order { order, .. }] = orders.as_slice() else { panic!("one order is given: {orders:?}") };
+        let OrderKind::RecordBackup { ends, .. } = &order.order else { panic!("the record is ordered: {order:?}") };
+        assert_eq!(Vec::from_iter(ends.values().copied()), expected, "level {level}");
+    }
+}

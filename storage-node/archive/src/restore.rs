@@ -60,6 +60,8 @@ pub enum Target {
     Backup {
         /// One for every shard.
         checkpoints: BTreeMap<ShardId, u64>,
+        /// Its [ends](crate::format::documents::Backup::ends), in case the record is lost. Empty for a backup from below feature level 10.
+        ends: BTreeMap<ShardId, (u64, u64)>,
         /// Milliseconds since the Unix epoch.
         until_ms: u64,
     },

@@ -149,6 +149,9 @@ pub enum OrderKind {
         backup: RecordedBackup,
         /// The checkpoint of each shard; none holds a later write.
         checkpoints: BTreeMap<ShardId, u64>,
+        /// The [end](crate::ShardReport::backup_end) of each shard. Only from feature level 10 on: older builds refuse the field.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        ends: BTreeMap<ShardId, (u64, u64)>,
     },
     /// Forget a backup, and remove what only it needs. For the leader of the first shard.
     ReleaseBackup {

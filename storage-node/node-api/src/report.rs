@@ -343,6 +343,15 @@ pub struct ShardReport {
     pub survivor: Option<Survivor>,
 }
 
+impl ShardReport {
+    /// A fork epoch and an archived index behind which the shard has no write up to a moment. Only a leader that has archived that far knows.
+    pub fn backup_end(&self, time_millis: u64) -> Option<(u64, u64)> {
+        let archive = self.archive.as_ref().filter(|archive| archive.recovery_latest_millis >= time_millis)?;
+        let forks = self.recoveries.iter().filter(|recovery| recovery.fork.is_some());
+        Some((forks.map(|recovery| recovery.shard_epoch.0).max().unwrap_or(0), archive.archived))
+    }
+}
+
 /// A replica whose shard has lost its quorum for good.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -335,6 +335,7 @@ fn with_backup() -> ClusterDocument {
         namespace_uid: owner().namespace_uid,
         checkpoints: BTreeMap::from([(ShardId(7), 1)]),
         log: BTreeMap::from([(LifeId(11), vec![(20, 23)])]),
+        ends: Default::default(),
         may_be_short: false,
         object: None,
     });

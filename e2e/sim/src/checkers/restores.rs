@@ -69,7 +69,7 @@ pub(crate) fn check_backups(cx: &mut Context, cluster: &Cluster, kept: BTreeMap<
     let retention = newest_document(bucket.store.inner(), bucket.first.incarnation).and_then(|newest| newest.retention);
     let has_index = retention.is_some_and(|retention| retention.backup_index.is_some());
     for (until_ms, checkpoints) in kept {
-        let whole = bucket.plan_from_all(now_ms, Target::Backup { checkpoints, until_ms });
+        let whole = bucket.plan_from_all(now_ms, Target::Backup { checkpoints, ends: BTreeMap::new(), until_ms });
         // Where the archive dropped log, the moment was never there.
         if let Some(whole) = whole.ok().filter(|whole| whole.shards.iter().all(|shard| shard.gap.is_none())) {
             let judged = check_backup(bucket.store.inner(), now_ms, backup_at(until_ms).name, &whole);

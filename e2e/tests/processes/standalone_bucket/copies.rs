@@ -72,7 +72,8 @@ async fn live(scene: &mut Scene) -> Result<u64, Failure> {
     expect(client, &[("SET state backup", "OK")]).await?;
     let time_millis = cluster.until_archived().await?.latest();
     let backup = RecordedBackup { name: "night".to_owned(), time_millis, namespace_uid: String::new() };
-    let order = OrderKind::RecordBackup { backup, checkpoints };
+    let ends = cluster.backup_ends(&checkpoints, backup.time_millis).await?;
+    let order = OrderKind::RecordBackup { backup, checkpoints, ends };
     wait::until(START_DEADLINE, "the backup is recorded", async || cluster.order_path_holder(order.clone()).await).await?;
 
     expect(client, &[("SET state then", "OK")]).await?;

@@ -81,7 +81,9 @@ fn question_of(hold: &Hold, seen: &Observation) -> Option<Question> {
     let backup = backup_of(hold, seen).and_then(|backup| backup.status.as_ref());
     let contents = backup.filter(|status| status.incarnation == hold.incarnation).and_then(origin::backup_contents);
     let moment = match (&hold.backup, contents) {
-        (Some(_), Some((until_millis, checkpoints))) => Moment::Backup { checkpoints, until_millis },
+        (Some(_), Some((until_millis, checkpoints))) => {
+            Moment::Backup { checkpoints, ends: backup.map(origin::backup_ends).unwrap_or_default(), until_millis }
+        }
         (Some(name), None) => Moment::Named(name.clone()),
         (None, _) => hold.time.as_ref().map_or(Moment::Latest, |time| Moment::Time(millis(time))),
     };

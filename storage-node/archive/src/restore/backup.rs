@@ -20,7 +20,7 @@ use strata_base::Hlc;
 
 impl From<&Backup> for Target {
     fn from(backup: &Backup) -> Target {
-        Target::Backup { checkpoints: backup.checkpoints.clone(), until_ms: backup.time_ms }
+        Target::Backup { checkpoints: backup.checkpoints.clone(), ends: backup.ends.clone(), until_ms: backup.time_ms }
     }
 }
 

@@ -9,7 +9,7 @@ pub(super) fn choose(document: &ClusterDocument, target: &Target) -> Result<Vec<
     let (moment_ms, named): (u64, Option<Vec<&ShardId>>) = match target {
         Target::Latest | Target::Named(_) => (u64::MAX, None),
         Target::Time(ms) => (*ms, None),
-        Target::Backup { checkpoints, until_ms } => (*until_ms, Some(checkpoints.keys().collect())),
+        Target::Backup { checkpoints, until_ms, .. } => (*until_ms, Some(checkpoints.keys().collect())),
         Target::Cuts(cuts) => (u64::MAX, Some(cuts.keys().collect())),
     };
     let table_of = |shard: &ShardId| document.shard(*shard).map(|shard| shard.table).ok_or(PlanError::ShardNotNamed { shard: *shard });

@@ -326,11 +326,12 @@ fn an_object_behind_one_that_never_arrived_does_not_count() {
 fn a_backup_names_its_checkpoints_and_its_time() {
     let world = simple();
     world.put_checkpoint(1, SHARD, 1, cut(0, 20));
-    let backup = |number, until_ms| Target::Backup { checkpoints: BTreeMap::from([(ShardId(SHARD), number)]), until_ms };
+    let backup =
+        |number, until_ms| Target::Backup { checkpoints: BTreeMap::from([(ShardId(SHARD), number)]), ends: BTreeMap::new(), until_ms };
     assert_eq!(told(&try_plan(&world, backup(0, 13_000)).expect("it can be restored")), "1:10 1/1/0:11-12 1/1/1:13-13 cut 13@0");
     let error = try_plan(&world, backup(2, 13_000)).expect_err("there is no such checkpoint");
     assert!(error.to_string().contains("/ckpt/0000000000000007/0000000000000002.json"), "{error}");
-    let nothing = Target::Backup { checkpoints: BTreeMap::new(), until_ms: 1 };
+    let nothing = Target::Backup { checkpoints: BTreeMap::new(), ends: BTreeMap::new(), until_ms: 1 };
     assert_eq!(try_plan(&world, nothing).expect_err("no shard is named").class(), "ShardNotNamed");
 }
 

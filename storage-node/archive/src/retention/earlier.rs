@@ -129,7 +129,8 @@ impl Pass {
         let (mut outcome, mut all) = (EarlierOutcome { swept, ..EarlierOutcome::default() }, self.lineage.remains());
         let origins = self.origins(earlier.values().all(|found| found.is_expired())).await;
         for (id, found) in &earlier {
-            let listed = |backup: &Backup| Backup { checkpoints: BTreeMap::new(), log: BTreeMap::new(), ..backup.clone() };
+            let listed =
+                |backup: &Backup| Backup { checkpoints: BTreeMap::new(), ends: BTreeMap::new(), log: BTreeMap::new(), ..backup.clone() };
             outcome.backups.extend(found.backups().iter().map(listed));
             match self.next_remains(found, &origins, &mut outcome).await {
                 Ok(next) if found.remains.as_ref() == Some(&next) => {}

@@ -228,6 +228,7 @@ fn record_backups(world: &World, times_ms: &[u64]) {
         namespace_uid: String::new(),
         checkpoints: [(ShardId(7), 0)].into(),
         log: BTreeMap::new(),
+        ends: Default::default(),
         may_be_short: false,
         object: None,
     };

@@ -88,7 +88,7 @@ impl Archiver {
         match order {
             OrderKind::Restore { restore } => self.order_restore(cx, restore),
             OrderKind::Checkpoint { shard, not_before_millis } => self.order_checkpoint(cx, shard, not_before_millis),
-            OrderKind::RecordBackup { backup, checkpoints } => self.order_record(cx, backup, checkpoints),
+            OrderKind::RecordBackup { backup, checkpoints, ends } => self.order_record(cx, backup, checkpoints, ends),
             OrderKind::ReleaseBackup { backup, grace_millis } => self.order_release(cx, backup, grace_millis),
             OrderKind::TrimArchive { before_millis, keep, retention_millis, earlier_except } => {
                 self.order_trim(cx, before_millis, keep, retention_millis, earlier_except)

@@ -74,15 +74,22 @@ impl Retention {
             orders.give(cx, cluster, leader, OrderKind::ReleaseBackup { backup: backup_at(time_ms), grace_millis: 0 });
         }
         if let Some((time_ms, checkpoints)) = self.next_backup(cluster) {
+            let end_of = |shard: &ShardId| Some((*shard, cluster.leader(*shard)?.1.backup_end(time_ms)?));
+            let ends: BTreeMap<_, _> = checkpoints.keys().filter_map(end_of).collect();
             self.last_ms = time_ms;
             self.ordered.insert(time_ms, checkpoints.clone());
             if cx.options.has_many_backups && recorded.len() < INDEXED_MIN {
                 for nth in 0..INDEXED_MIN / 2 {
                     let backup = RecordedBackup { name: format!("twin-{nth}"), ..backup_at(time_ms) };
-                    orders.give(cx, cluster, leader, OrderKind::RecordBackup { backup, checkpoints: checkpoints.clone() });
+                    orders.give(
+                        cx,
+                        cluster,
+                        leader,
+                        OrderKind::RecordBackup { backup, checkpoints: checkpoints.clone(), ends: ends.clone() },
+                    );
                 }
             }
-            orders.give(cx, cluster, leader, OrderKind::RecordBackup { backup: backup_at(time_ms), checkpoints });
+            orders.give(cx, cluster, leader, OrderKind::RecordBackup { backup: backup_at(time_ms), checkpoints, ends });
         }
     }
 

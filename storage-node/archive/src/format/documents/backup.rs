@@ -29,6 +29,10 @@ pub struct Backup {
     pub namespace_uid: String,
     /// The checkpoint of each shard that existed then. A review may replace it by a later one.
     pub checkpoints: BTreeMap<ShardId, u64>,
+    /// The fork epoch and the index up to which each shard was archived once its leader had passed the moment. No write of the backup lies
+    /// behind that end, but later writes may lie before it. Written from feature level 10 on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ends: BTreeMap<ShardId, (u64, u64)>,
     /// The log objects that it needs among those before [`Retention::log`], as ascending ranges `[first, last]`. Reviews add to them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub log: BTreeMap<LifeId, Vec<(u64, u64)>>,
@@ -87,9 +91,10 @@ impl Backup {
         }
     }
 
-    /// Its share of [`BACKUP_CHECKPOINTS_MAX`]. A checkpoint takes about 40 bytes, and the other fields of a whole record as many as eight.
-    fn weight(&self) -> usize {
-        if self.object.is_some() { 0 } else { self.checkpoints.len() + 8 }
+    /// Its share of [`BACKUP_CHECKPOINTS_MAX`]. A checkpoint takes about 40 bytes, an end as many as two, and the other fields of a
+    /// whole record as many as eight.
+    pub fn weight(&self) -> usize {
+        if self.object.is_some() { 0 } else { self.checkpoints.len() + 2 * self.ends.len() + 8 }
     }
 }
 

@@ -106,6 +106,7 @@ fn the_fixture_of_a_trimmed_archive_with_a_backup_opens() {
         namespace_uid: "uid".into(),
         checkpoints,
         log,
+        ends: Default::default(),
         may_be_short: false,
         object: None,
     }];

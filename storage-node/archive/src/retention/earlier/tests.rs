@@ -166,7 +166,7 @@ fn a_backup_keeps_only_its_own_objects_and_freed_targets_are_refused() {
     assert_eq!(model.data_of(1), BTreeSet::new());
     model.restore(&model.now.clone());
     let refusal = |id, target| model.world.plan(target, options(IncarnationId(id))).0.expect_err("it was freed").class();
-    let released = Target::Backup { checkpoints: BTreeMap::new(), until_ms: last_ms };
+    let released = Target::Backup { checkpoints: BTreeMap::new(), ends: BTreeMap::new(), until_ms: last_ms };
     assert_eq!([Target::Latest, Target::Time(last_ms), released].map(|target| refusal(1, target)), ["TooEarly"; 3]);
     assert_eq!([refusal(1, Target::Named("new".into())), refusal(3, Target::Time(last_ms))], ["NoSuchBackup", "TooEarly"]);
 }

@@ -397,7 +397,7 @@ fn the_floor_rises_although_backups_outpace_the_review() {
         let backup = strata_node_api::RecordedBackup { name: "often".to_owned(), time_millis, namespace_uid: "first".to_owned() };
         let (archiver, mut cx) = node.host.archiver_mut();
         archiver.order_trim(&mut cx, START_MS, [(REMOTE, count)].into(), 0, None);
-        archiver.order_record(&mut cx, backup, [(REMOTE, count)].into());
+        archiver.order_record(&mut cx, backup, [(REMOTE, count)].into(), [].into());
         let calls = node.cleanup.replace(Vec::new()).expect("it holds requests");
         let answer = |call: Call| Event::Answered { id: call.id, answered: node.bucket.answer(0, call.request).result };
         let answers = calls.into_iter().map(answer).collect();

@@ -7,7 +7,7 @@ use crate::host::{
 };
 use std::collections::BTreeMap;
 use strata_archive::format::documents::{Backup, ClusterDocument, Retention};
-use strata_base::ShardId;
+use strata_base::{FeatureLevel, ShardId};
 use strata_node_api::{Answer, RecordedBackup, RefusalClass};
 
 /// What was ordered and is not published yet. Both parts are bounded by what an archive may record.
@@ -89,12 +89,16 @@ impl Archiver {
         cx: &mut ArchiveContext<'_, T>,
         backup: RecordedBackup,
         checkpoints: BTreeMap<ShardId, u64>,
+        ends: BTreeMap<ShardId, (u64, u64)>,
     ) -> Answer {
         let RecordedBackup { name, time_millis: time_ms, namespace_uid } = backup;
-        let backup = Backup { name, time_ms, recorded_ms: cx.env.now_ms.max(time_ms), namespace_uid, checkpoints, ..Backup::default() };
+        let mut backup = Backup { name, time_ms, recorded_ms: cx.env.now_ms.max(time_ms), namespace_uid, checkpoints, ..Backup::default() };
         self.with_backups(cx, |orders, document| {
             if is_recorded(document, backup.id()) {
                 return Answer::Done;
+            }
+            if document.feature_level() >= FeatureLevel::BACKUP_ENDS {
+                backup.ends = ends;
             }
             if let Err(refusal) = orders.apply(document.retention.clone().unwrap_or_default()).record(&backup) {
                 return refused(RefusalClass::NotReady, format!("backup {} cannot be recorded, since {refusal}", backup.name));
