@@ -199,6 +199,7 @@ impl Planted {
             TrimmedTooFar,
             AbsentRead,
             BackupLogRemoved,
+            Mistake::BackupEndIgnored,
             Mistake::BackupRecordStale,
             Mistake::NeededDocumentFreed,
             Mistake::PinIgnored,

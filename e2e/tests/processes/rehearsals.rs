@@ -4,6 +4,7 @@ use crate::tiering::{freeze, options};
 use rustix::process::Signal;
 use std::{fs, net::TcpListener, process::Command, time::Duration};
 use strata_archive::restore::Target;
+use strata_base::FeatureLevel;
 use strata_e2e::{
     failure::Failure,
     harness::{child::Ward, node_process::node_binary, process::ProcessCluster, wait},
@@ -94,6 +95,30 @@ fn a_rehearsal_passes_a_sound_backup_and_names_what_is_wrong() -> Result<(), Fai
             store.write(key, &bytes)?;
         }
         Ok(())
+    })
+}
+
+#[test]
+fn a_backup_whose_last_log_objects_are_lost_fails_until_they_are_back() -> Result<(), Failure> {
+    play_archived("a_backup_whose_last_log_objects_are_lost_fails_until_they_are_back", options(), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        scene.cluster.change_catalog(|catalog| catalog.feature_level = FeatureLevel::NEWEST).await?;
+        write(scene, "early").await?;
+        scene.cluster.until_archived().await?;
+        let (store, path) = (&ground.store, scene.cluster.archive().path.clone());
+        let early = store.keys(&path)?;
+        back_up(scene).await?;
+        // No process follows, so neither a seal nor a later entry shows the loss.
+        scene.cluster.lose_everything().await?;
+        let mut lost = Vec::new();
+        for key in store.keys(&path)?.into_iter().filter(|key| key.contains("/log/") && !early.contains(key)) {
+            let bytes = store.read(&key)?;
+            store.remove(&key)?;
+            lost.push((key, bytes));
+        }
+        check(&scene.cluster, &[], 1, "has a gap after entry").await?;
+        lost.iter().try_for_each(|(key, bytes)| store.write(key, bytes))?;
+        check(&scene.cluster, &[], 0, "compared 0 of 4 shards").await
     })
 }
 

@@ -20,6 +20,7 @@ use std::{
 };
 use strata_archive::{
     format::{
+        documents::{Backup, Document},
         layout::Name,
         log_object::{self, LogPlace},
     },
@@ -74,6 +75,10 @@ pub(crate) fn check_backups(cx: &mut Context, cluster: &Cluster, kept: BTreeMap<
         if let Some(whole) = whole.ok().filter(|whole| whole.shards.iter().all(|shard| shard.gap.is_none())) {
             let judged = check_backup(bucket.store.inner(), now_ms, backup_at(until_ms).name, &whole);
             judged.map_err(|why| Check::Bucket.says(format!("the backup of {until_ms} ms cannot be restored: {why}")))?;
+            if let Some(record) = record_with_ends(bucket.store.inner(), &whole, until_ms) {
+                let judged = check_ends(cx, bucket.store.inner(), &record, &whole);
+                judged.map_err(|why| Check::Bucket.says(format!("the backup of {until_ms} ms ends at {:?}, but {why}", record.ends)))?;
+            }
             cx.counts.indexed_backups += u64::from(has_index);
         }
     }
@@ -116,6 +121,57 @@ fn check_backup(store: &MemoryObjects, now_ms: u64, name: String, whole: &Plan) 
         plan.shards.iter().try_for_each(|shard| restore(store, shard).map(drop))?;
     }
     Ok(())
+}
+
+/// The record of a backup, unless it has no ends or only an index names it.
+fn record_with_ends(store: &MemoryObjects, whole: &Plan, time_ms: u64) -> Option<Backup> {
+    let newest = newest_document(store, whole.parent.incarnation)?;
+    let mut record = newest.backups().iter().find(|backup| backup.time_ms == time_ms)?.clone();
+    if let Some(object) = record.unread() {
+        record = Backup::decode(&store.peek(&layout().key(Name::Backup(newest.incarnation, object)))?).ok()?;
+    }
+    (!record.ends.is_empty()).then_some(record)
+}
+
+/// The ends of a sound backup cause no gap, leave out no write, and show the loss of its log.
+fn check_ends(cx: &Context, store: &MemoryObjects, record: &Backup, whole: &Plan) -> Result<(), Box<dyn std::error::Error>> {
+    let (now_ms, undeleted, without_log) = (cx.now() / MILLI, store.undeleted(), store.fork());
+    if let Some(torn) = plan_from(store, now_ms, record.into())?.shards.iter().find(|shard| shard.gap.is_some()) {
+        return Err(format!("shard {} has the false gap {:?}", torn.shard, torn.gap).into());
+    }
+    for key in store.keys().iter().filter(|key| matches!(layout().parse(key), Ok(Name::Log(..)))) {
+        without_log.tamper(key, |_| None);
+    }
+    let harmed = plan_from(&without_log, now_ms, record.into()).map(|plan| plan.shards).unwrap_or_default();
+    for shard in &whole.shards {
+        let (_, end) = *record.ends.get(&shard.shard).ok_or("a shard has no end")?;
+        let last = last_write(&undeleted, shard)?;
+        // A later leader with a slow clock may date new writes before the moment.
+        if cx.options.time_is_sound && last > end {
+            return Err(format!("entry {last} of shard {} belongs to it", shard.shard).into());
+        }
+        if harmed.iter().any(|short| short.shard == shard.shard && short.cut.index < last.min(end) && short.gap.is_none()) {
+            return Err(format!("shard {} restores without its log, and has no gap", shard.shard).into());
+        }
+    }
+    Ok(())
+}
+
+/// The index of the last replayed entry that has commands and advances the HLC; 0 if there is none.
+fn last_write(store: &MemoryObjects, shard: &ShardPlan) -> Result<u64, Box<dyn std::error::Error>> {
+    let (mut index, mut hlc) = (0, shard.base.as_ref().map_or(Hlc::ZERO, |(_, base)| base.at.hlc));
+    for step in &shard.steps {
+        for at in (step.place.object.seq..=step.last_seq).map(|seq| LogPlace { seq, ..step.place.object }) {
+            let bytes = store.peek(&layout().key(Name::Log(at.incarnation, at.life, at.seq))).ok_or("a log object is gone")?;
+            let (footer, runs) = log_object::decode(&bytes, at)?;
+            for entry in footer.runs.iter().zip(runs).filter(|(run, _)| run.shard == step.run.shard).flat_map(|(_, entries)| entries) {
+                if (step.from..=step.to).contains(&entry.index) && !entry.payload.is_empty() && entry.hlc > hlc {
+                    (index, hlc) = (entry.index, entry.hlc);
+                }
+            }
+        }
+    }
+    Ok(index)
 }
 
 /// Builds the tablet of a shard, and looks for each segment that it needs.
