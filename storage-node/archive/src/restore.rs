@@ -12,6 +12,7 @@
 //! - A damaged or missing object that the target may rest on is an error that names its key: any, unless the log goes on behind the cut or
 //!   the base is younger than all that the object can hold. Only [`Options::accept_damage`] goes on without it, to where the log reaches.
 //!   For a recorded backup, a loss that cannot be dated is a [gap](ShardPlan::gap).
+//! - A shard of a backup with ends is whole if its log reaches that end or passes the moment, whatever else is lost. Otherwise it has a gap.
 //! - Two histories of a shard are never joined: where runs of different lives hold the same index, it must be the same entry ([`PlanError::Forked`]).
 //! - A time is cut by HLC within a run, and runs that overlap are compared, so such runs must be read first: [`Planned::Need`] names them.
 //!   [`Planner`] is the machine that surveys the target's window, reads them, and plans.

@@ -169,7 +169,8 @@ async fn find_start(
     let beginnings = [cut(request.archived), stretch.origin.map_or(stretch.start, |origin| origin.cut)];
     let start = beginnings.into_iter().chain(known).max_by_key(|at| at.index).unwrap_or_default();
     let base = if request.after.index < start.index { cut(request.after) } else { start };
-    (Goal { stretch, limit: NO_LIMIT, base: Some(base), start_ms: base.hlc.millis(), later_index: None, dropped_ms: None }, (start, last))
+    let start_ms = base.hlc.millis();
+    (Goal { stretch, limit: NO_LIMIT, base: Some(base), start_ms, later_index: None, dropped_ms: None, backup_end: 0 }, (start, last))
 }
 
 /// The exact bytes of a document that decodes.

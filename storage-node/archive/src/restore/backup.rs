@@ -16,7 +16,10 @@ use crate::{
     },
     task::Client,
 };
-use strata_base::Hlc;
+use strata_base::{
+    Hlc, ShardId,
+    planted::{Mistake, planted},
+};
 
 impl From<&Backup> for Target {
     fn from(backup: &Backup) -> Target {
@@ -29,6 +32,13 @@ impl Target {
     pub(super) fn completed_by(&self, found: &IncarnationSurvey) -> Target {
         let is_unread = matches!(self, Target::Backup { checkpoints, .. } if checkpoints.is_empty());
         self.backup_in(found).filter(|_| is_unread).map_or_else(|| self.clone(), Target::from)
+    }
+
+    /// The [end](Backup::ends) of a shard in the backup that it means. The record goes first, since retention keeps the log by that.
+    pub(super) fn end_of(&self, recorded: Option<&Backup>, shard: ShardId) -> Option<(u64, u64)> {
+        let Target::Backup { ends, .. } = self else { return None };
+        let end = recorded.and_then(|backup| backup.ends.get(&shard)).or_else(|| ends.get(&shard));
+        end.copied().filter(|_| !planted(Mistake::BackupEndIgnored))
     }
 
     /// The record of the backup that it means.
@@ -118,6 +128,19 @@ impl Scope<'_> {
         Some((own, found, self.target.backup_in(found)?))
     }
 
+    /// Whether the shard has all writes of the backup, if its end tells. The log is contiguous up to `reached`, and in time up to `cut`.
+    pub(super) fn is_whole_by_end(&self, cut: u64, reached: u64) -> Option<bool> {
+        let recorded = self.recorded();
+        let (fork_epoch, end) = self.target.end_of(recorded.map(|(.., backup)| backup), self.shard)?;
+        // A later forced recovery gives the indexes of lost entries to new ones.
+        let later_forks = self.past.last()?.forks.iter().filter(|fork| fork.epoch > fork_epoch);
+        let reached = later_forks.map(|fork| fork.after).fold(reached, u64::min);
+        let is_whole = end <= reached || cut < reached;
+        // A successor pins only a whole backup, and only up to its cut. The pins then name each object that must be there.
+        let is_pinned = recorded.is_some_and(|(_, found, _)| found.remains.is_some());
+        (is_whole || !is_pinned).then_some(is_whole)
+    }
+
     /// The newest checkpoint that only a backup keeps, if its log reaches a cut that was planned before: `last`, or the origin of a child.
     pub(super) fn held_base(&self, pieces: &[Step], until: Hlc, last: u64) -> Option<(&Stretch, &CheckpointDocument)> {
         self.past.iter().rev().find_map(|stretch| {
@@ -142,10 +165,10 @@ impl Scope<'_> {
     }
 
     /// Whether the record may lack what was trimmed. If a list found it, it may be a replaced one, or that of a deleted backup, and then only
-    /// an entry behind the cut shows that the shard is whole. The same goes for one that a review has marked.
-    pub(super) fn may_be_outdated(&self, has_next_entry: bool) -> bool {
+    /// its end or an entry behind the cut shows that the shard is whole. The same goes for one that a review has marked.
+    pub(super) fn may_be_outdated(&self, is_whole: bool) -> bool {
         let Some((own, found, backup)) = self.recorded() else { return false };
-        if backup.may_be_short && !has_next_entry {
+        if backup.may_be_short && !is_whole {
             return true;
         }
         let Some(newest) = found.newest() else { return false };
@@ -155,7 +178,7 @@ impl Scope<'_> {
         let is_passed = backup.checkpoints.get(&own.shard).is_some_and(|number| *number < newest.first_checkpoint(own.shard));
         let is_trimmed = is_passed || found.is_expired() || newest.has_ended(own.shard, newest.floor_ms());
         let lacks_table = backup.checkpoints.keys().any(|shard| newest.shard(*shard).is_none());
-        lacks_table || (is_trimmed && !has_next_entry)
+        lacks_table || (is_trimmed && !is_whole)
     }
 
     /// Whether the lost end of a sealed log may have held the backup's next entry. `last` is the shard's last step.

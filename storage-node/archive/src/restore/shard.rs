@@ -46,9 +46,11 @@ impl Scope<'_> {
         if !compared.is_empty() {
             return Ok(Err(compared));
         }
-        let mut doubt = None;
+        let by_end = self.is_whole_by_end(cut.index, reached);
         // Where the log goes on behind the cut, nothing is missing before it.
-        if cut.index == reached && !matches!(self.target, Target::Cuts(_)) && !self.options.accept_damage {
+        let is_whole = by_end.unwrap_or(cut.index < reached);
+        let mut doubt = None;
+        if !is_whole && cut.index == reached && !matches!(self.target, Target::Cuts(_)) && !self.options.accept_damage {
             // The log is whole up to the cut, so an object from before it can have lost only entries of other shards.
             let since = if self.options.shards == Selection::All { start.hlc } else { cut.hlc };
             self.check_damage(since)?;
@@ -57,14 +59,14 @@ impl Scope<'_> {
             doubt = may_lack_entry.then_some((reached, reached + 2));
             self.check_seals(steps.last())?;
         }
-        if self.may_be_outdated(cut.index < reached) {
+        if by_end == Some(false) || self.may_be_outdated(is_whole) {
             doubt = Some((cut.index, cut.index + 2));
         }
         if base.is_none() {
             self.check_beginning(reached)?;
         }
-        let gap =
-            if cut.index < reached || self.ends_with_backup(&pieces, reached) { None } else { torn.or_else(|| self.known_behind(reached)) };
+        let is_hole_later = is_whole || cut.index < reached || self.ends_with_backup(&pieces, reached);
+        let gap = if is_hole_later { None } else { torn.or_else(|| self.known_behind(reached)) };
         Ok(Ok(ShardPlan { shard: self.shard, table, slots, base, steps, cut, gap: gap.or(doubt) }))
     }
 

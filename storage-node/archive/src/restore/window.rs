@@ -145,7 +145,8 @@ async fn read_incarnation<'a>(
         let start_ms = base.or(split).map_or(created_ms, |base| base.hlc.millis());
         // The plan refuses a backup without its checkpoint, whatever the log holds.
         let limit = if base.is_none() && matches!(target, Target::Backup { .. }) { Limit { last: 0, ..part.limit } } else { part.limit };
-        goals.push(Goal { stretch: part.stretch.clone(), limit, base, start_ms, later_index, dropped_ms });
+        let backup_end = target.end_of(backup.as_ref(), shard).map_or(0, |(_, index)| index);
+        goals.push(Goal { stretch: part.stretch.clone(), limit, base, start_ms, later_index, dropped_ms, backup_end });
         // Both halves of a split may look at the parent's checkpoints, and each keeps the files of its own base.
         let known = found.checkpoints.entry(shard).or_default();
         for (number, document) in kept {

@@ -34,8 +34,8 @@ pub(super) struct HeldLog {
     objects: BTreeMap<usize, LogRanges>,
     /// How many ranges these are together.
     ranges: usize,
-    /// The time of the last entry that was noted of a shard in a life.
-    noted_ms: BTreeMap<(LifeId, ShardId), u64>,
+    /// The time of the last entry that was noted of a shard in a life, by fork epoch.
+    noted_ms: BTreeMap<(LifeId, ShardId, u64), u64>,
     /// The objects with next entries from after a backup was recorded, by its place. Only a backup that may have a loss holds them: others
     /// would gain nothing but more objects to lose.
     late: BTreeMap<usize, BTreeSet<(LifeId, u64)>>,
@@ -115,11 +115,17 @@ impl HeldLog {
         let (life, seq) = (footer.at.life, footer.at.seq);
         let place_at = |time_ms: u64| backups.partition_point(|backup| backup.time_ms < time_ms);
         for run in &footer.runs {
-            let (first_ms, before_ms) = (run.first_hlc.millis(), self.noted_ms.insert((life, run.shard), run.last_hlc.millis()));
+            let (first_ms, before_ms) =
+                (run.first_hlc.millis(), self.noted_ms.insert((life, run.shard, run.fork_epoch), run.last_hlc.millis()));
             let passed = backups[..place_at(first_ms)].iter().enumerate().skip(place_at(before_ms.unwrap_or(0)));
             for (place, backup) in passed.filter(|(_, backup)| backup.checkpoints.contains_key(&run.shard)) {
                 let margin_ms = if backup.log.is_empty() { NEXT_ENTRY_MS_MAX } else { BACKUP_MARGIN_MS };
-                if first_ms <= backup.recorded_ms + CLOCK_ERROR_MS {
+                if let Some(end) = backup.ends.get(&run.shard) {
+                    // A restore that reaches the end needs no entry behind it.
+                    if (run.fork_epoch, run.first) <= *end {
+                        self.hold(place, life, seq);
+                    }
+                } else if first_ms <= backup.recorded_ms + CLOCK_ERROR_MS {
                     self.hold(place, life, seq);
                 } else if first_ms <= backup.recorded_ms + margin_ms {
                     self.late.entry(place).or_default().insert((life, seq));

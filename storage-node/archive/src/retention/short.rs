@@ -1,5 +1,7 @@
 //! Marks the backups that [may be short](Backup::may_be_short), before a trim takes away the signs.
 //!
+//! This concerns only records without [ends](Backup::ends): no trim hides that a log falls short of these.
+//!
 //! A record names the lost objects amid a log. But no later object tells of the lost end of a log. It has only these signs:
 //!
 //! | sign | restores cease to see it when |
@@ -63,7 +65,9 @@ pub(super) async fn mark(
     // Backups of one moment have one plan.
     let mut due: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for (place, backup) in reviewed.backups.iter().enumerate() {
-        if !backup.may_be_short && backup.unread().is_none() && may_lose_sign(subject, ends, before, reviewed, place) {
+        // An unread record names no shard.
+        let needs_signs = backup.checkpoints.keys().any(|shard| !backup.ends.contains_key(shard));
+        if needs_signs && !backup.may_be_short && may_lose_sign(subject, ends, before, reviewed, place) {
             due.entry(backup.time_ms).or_default().push(place);
         }
     }

@@ -38,6 +38,8 @@ pub(crate) struct Goal {
     pub(crate) later_index: Option<u64>,
     /// When its table ceased to serve.
     pub(crate) dropped_ms: Option<u64>,
+    /// The index that was archived when the backup was made; 0 if the target tells none.
+    pub(crate) backup_end: u64,
 }
 
 /// Where reading ends, in milliseconds since the Unix epoch.
@@ -92,6 +94,8 @@ impl Goal {
     fn needs_more(&self, found: &IncarnationSurvey, frontier_ms: u64, end: End) -> bool {
         let may_follow = |moment_ms: u64| frontier_ms < moment_ms.max(end.ms()).saturating_add(HOLE_PATIENCE_MS);
         match (self.progress(found), end) {
+            // The next entry was archived, whatever time it bears.
+            (Progress::Open { reached }, _) if reached < self.backup_end => true,
             (Progress::Passed, _) | (_, End::Trimmed(_)) | (Progress::Open { .. }, End::Recorded(_)) => false,
             // An earlier plan has reached this cut.
             _ if self.limit.until == Hlc::MAX && self.limit.last < u64::MAX => true,
@@ -104,7 +108,9 @@ impl Goal {
     /// Whether entries are known to exist that were not found.
     fn has_hole(&self, found: &IncarnationSurvey) -> bool {
         match self.progress(found) {
-            Progress::Open { reached } => self.limit.last < u64::MAX || self.later_index.is_some_and(|later| later > reached),
+            Progress::Open { reached } => {
+                self.limit.last < u64::MAX || reached < self.backup_end || self.later_index.is_some_and(|later| later > reached)
+            }
             Progress::Torn { .. } => true,
             Progress::Passed => false,
         }
