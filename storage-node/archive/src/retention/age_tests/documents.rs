@@ -21,6 +21,8 @@ use crate::{
 use std::sync::Arc;
 use strata_base::{FeatureLevel, ShardId};
 
+mod lives;
+
 const DECODER: RowDecoder = RowDecoder { hlc_of: |_| None, of_entry: |_| Vec::new(), of_frame: |_| None };
 
 fn key(number: u64) -> String {
