@@ -71,7 +71,8 @@ impl Archive {
             }
             self.world.put_checkpoint(1, 1, self.index / OBJECTS - 1, cut(0, self.index));
             let (document, floor_ms) = (self.newest.clone(), self.floor() * 1_000);
-            let mut review = Review::new(Subject { place: place(), layout: layout(), document, floor_ms, pinned: BTreeMap::new() });
+            let mut review =
+                Review::forgetting(Subject { place: place(), layout: layout(), document, floor_ms, pinned: BTreeMap::new() }, true);
             self.serve(review.step(0, TaskEvent::Tick), |id, answered| review.step(0, TaskEvent::Answered { id, answered }));
             self.newest.retention = Some(review.finished().expect("all is answered"));
             self.publish();

@@ -1,5 +1,7 @@
 //! How far an archive may be trimmed: reads checkpoints and the ends of log objects, each once in its life.
 
+mod forget;
+
 use super::{
     held::HeldLog,
     obstacles::Obstacles,
@@ -23,7 +25,7 @@ use futures_util::{
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_base::{
-    Hlc, ShardId,
+    FeatureLevel, Hlc, ShardId,
     planted::{Mistake, planted},
 };
 
@@ -55,10 +57,17 @@ pub struct Review {
 impl Review {
     /// Has read nothing; begins with the first [`TaskEvent::Tick`].
     pub fn new(subject: Subject) -> Review {
+        Review::forgetting(subject, false)
+    }
+
+    /// Likewise, and forgets the lives that ended long ago if `are_all_registered`: the document names a process of each node. Otherwise a life
+    /// may only be cut off, and go on with its log later.
+    pub fn forgetting(subject: Subject, are_all_registered: bool) -> Review {
         let at = ParentReference { place: subject.place.clone(), path: subject.layout.clone(), incarnation: subject.document.incarnation };
         let obstacles = Obstacles::default();
         let task = Task::new(|client| {
-            Reviewer { source: Source::new(&client, at), subject, bases: BTreeMap::new(), obstacles: obstacles.clone() }.run()
+            Reviewer { source: Source::new(&client, at), subject, bases: BTreeMap::new(), obstacles: obstacles.clone(), are_all_registered }
+                .run()
         });
         Review { task, obstacles }
     }
@@ -108,7 +117,8 @@ impl Review {
 /// A review within another task: what must be kept, and the obstacles.
 pub(super) async fn review(source: Source, subject: Subject) -> (Retention, Vec<String>) {
     let obstacles = Obstacles::default();
-    let (kept, _) = Reviewer { source, subject, bases: BTreeMap::new(), obstacles: obstacles.clone() }.run().await;
+    let (kept, _) =
+        Reviewer { source, subject, bases: BTreeMap::new(), obstacles: obstacles.clone(), are_all_registered: false }.run().await;
     (kept, obstacles.sentences())
 }
 
@@ -142,6 +152,8 @@ struct Reviewer {
     /// The position of the first checkpoint to keep, for each shard that has a readable one below the floor.
     bases: BTreeMap<ShardId, Cut>,
     obstacles: Obstacles,
+    /// See [`Review::forgetting`].
+    are_all_registered: bool,
 }
 
 impl Reviewer {
@@ -221,6 +233,16 @@ impl Reviewer {
         let first_kept = |life: LifeId, log: &Life| if is_dropped(life) && held.has_from(life, log.kept) { log.end } else { log.kept };
         kept.log.extend(logs.iter().map(|(life, log)| (*life, first_kept(*life, log))).filter(|(_, first)| *first > 0));
         held.add_to(kept, |life| newest.first_log(life));
+        if newest.feature_level() >= FeatureLevel::FORGOTTEN_LIVES {
+            // Later reviews find a dropped life only by its entry.
+            for life in logs.keys().filter(|life| is_dropped(**life)) {
+                kept.log.entry(*life).or_default();
+            }
+            if self.are_all_registered {
+                let counting: BTreeSet<LifeId> = logs.keys().copied().collect();
+                self.forget_lives(kept, counting).await;
+            }
+        }
 
         let seals: BTreeMap<LifeId, u64> = newest.seals().into_iter().map(|seal| (seal.life, seal.objects)).collect();
         let end_of = |(life, log): (LifeId, Life)| OpenEnd {

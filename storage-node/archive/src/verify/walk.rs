@@ -101,7 +101,12 @@ impl<'a> Walk<'a> {
         for (life, seq) in held.objects() {
             self.check_log(LogPlace { incarnation, life, seq }, None).await;
         }
-        let lives = self.source.lives_since(found, 0, 0).await;
+        let mut lives = self.source.lives_since(found, 0, 0).await;
+        // A late upload of a forgotten life would make all its earlier objects seem lost.
+        if lives.iter().any(|life| newest.may_have_forgotten(*life)) {
+            let counting = self.source.lives_since(found, newest.first_document(), 0).await;
+            lives.retain(|life| counting.contains(life) || !newest.may_have_forgotten(*life));
+        }
         for life in lives {
             self.walk_log(life).await;
         }

@@ -143,7 +143,10 @@ async fn examine(source: &Source, subject: &Subject, is_uploaded: bool) -> Resul
         if !is_uploaded && matches!(before, Object::Absent) && (subject.is_published || agreed.number > 0) {
             return Err(archive_missing(&source.at.place, &source.at.path));
         }
-        if let Some(key) = lost {
+        // A life that the agreed document has only just left out has no seal yet.
+        let has_just_left = |life: LifeId| matches!(&before, Object::Whole(before) if before.names(life));
+        let is_forgotten = subject.last_object.is_some_and(|last| agreed.may_have_forgotten(last.life) && !has_just_left(last.life));
+        if let Some(key) = lost.filter(|_| !is_forgotten) {
             return Err(object_missing(&source.at.place, &source.at.path, &key));
         }
     }

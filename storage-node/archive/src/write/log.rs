@@ -345,6 +345,11 @@ impl Archive {
         self.log_hlc = hlc;
     }
 
+    /// The process that was last heard of each other node. A cluster document that knows nothing of one may be that of an older copy.
+    pub fn note_peers(&mut self, lives: Vec<LifeId>) {
+        self.guard.peers = lives;
+    }
+
     /// The later of the clock and the logs.
     fn latest(&self, now_ms: u64) -> Hlc {
         self.log_hlc.max(Hlc::from_millis(now_ms))

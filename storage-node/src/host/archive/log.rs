@@ -33,8 +33,9 @@ impl Archiver {
 
     pub(super) fn step_archive<T>(&mut self, cx: &mut ArchiveContext<'_, T>, event: ArchiveEvent) {
         let now_ms = cx.env.now_ms;
-        let Some(open) = self.open() else { return };
+        let Some(open) = &mut self.open else { return };
         if matches!(event, ArchiveEvent::Tick | ArchiveEvent::Anchor { .. }) {
+            open.archive.note_peers(cx.node.nodes.iter().filter_map(|node| self.lives.get(&node.store).copied()).collect());
             let ends = cx.shards.statuses().map(|replica| replica.applied.hlc.max(replica.archived.hlc));
             open.archive.note_log_hlc(ends.max().unwrap_or_default());
         }

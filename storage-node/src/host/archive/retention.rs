@@ -46,6 +46,8 @@ pub(crate) struct Retaining {
     published: Option<Arc<ClusterDocument>>,
     /// The number of the last cluster document for whose agreement the log was flushed.
     flushed: Option<u64>,
+    /// Whether the published document names a process of each node.
+    are_all_registered: bool,
     backups: BackupOrders,
     earlier: earlier::Earlier,
     work: Option<(u64, Work)>,
@@ -144,13 +146,8 @@ impl Retaining {
                     swept.gone.clear();
                     self.include_unswept(swept);
                 }
-                Work::Review(Box::new(Review::new(Subject {
-                    place,
-                    layout,
-                    document,
-                    floor_ms: self.wanted_ms,
-                    pinned: self.pinned.clone(),
-                })))
+                let subject = Subject { place, layout, document, floor_ms: self.wanted_ms, pinned: self.pinned.clone() };
+                Work::Review(Box::new(Review::forgetting(subject, self.are_all_registered)))
             }
             _ => return self.begin_earlier(at, document, unix_ms),
         };
@@ -239,6 +236,7 @@ impl Archiver {
         }
         let at =
             ParentReference { place: self.settings.place.clone(), path: self.settings.layout.clone(), incarnation: document.incarnation };
+        open.retaining.are_all_registered = cx.node.nodes.iter().all(|node| document.lives.iter().any(|named| named.store == node.store));
         let is_splitting = cx.node.routes.catalog().ordered_split().is_some();
         let Some(work) = open.retaining.read_or_begin(at, &document, is_splitting, cx.env.now_ms) else { return };
         let attempt = self.next_attempt();

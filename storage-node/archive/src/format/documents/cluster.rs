@@ -50,6 +50,9 @@ pub struct Retention {
     pub checkpoints: BTreeMap<ShardId, u64>,
     /// The first log object that is kept of a life; of one that is not named, all are.
     pub log: BTreeMap<LifeId, u64>,
+    /// Whether a life has ever left `log`, which it does once all its objects are deleted. From [`FeatureLevel::FORGOTTEN_LIVES`] on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_forgotten_lives: bool,
     /// Every life whose log a restore may need is named by the cluster document of this number, or by a later one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_document: Option<u64>,
@@ -77,6 +80,11 @@ impl Retention {
                 let known = kept.entry(*of).or_insert(*first);
                 *known = (*known).max(*first);
             }
+        }
+        // A review begins with all entries, so its result lacks only those of the lives that it has forgotten.
+        if other.has_forgotten_lives && self.floor_ms < other.floor_ms {
+            self.has_forgotten_lives = true;
+            self.log.retain(|life, _| other.log.contains_key(life));
         }
         self.floor_ms = self.floor_ms.max(other.floor_ms);
         self.first_document = self.first_document.max(other.first_document);
@@ -285,6 +293,14 @@ impl ClusterDocument {
     /// The first log object of a life that is kept.
     pub fn first_log(&self, life: LifeId) -> u64 {
         self.retention.as_ref().and_then(|kept| kept.log.get(&life)).copied().unwrap_or(0)
+    }
+
+    /// Whether retention may have deleted the whole log of a life, and then its entry. A life that began after this document looks the same, and
+    /// so does one that has just left and awaits its seal.
+    pub(crate) fn may_have_forgotten(&self, life: LifeId) -> bool {
+        self.retention.as_ref().is_some_and(|kept| kept.has_forgotten_lives && !kept.log.contains_key(&life))
+            && !self.names(life)
+            && self.seals().iter().all(|seal| seal.life != life)
     }
 
     /// Whether it registers this process.

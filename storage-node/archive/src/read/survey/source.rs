@@ -103,7 +103,7 @@ impl Source {
     }
 
     /// The first log object of a life from `seq` on that a list names.
-    pub(super) async fn listed_log(&self, life: LifeId, seq: u64) -> Option<u64> {
+    pub(crate) async fn listed_log(&self, life: LifeId, seq: u64) -> Option<u64> {
         let after = seq.checked_sub(1).map(|before| self.log_key(life, before));
         let names = self.list(self.at.path.log_prefix(self.at.incarnation, life), after).await;
         names.into_iter().find_map(|name| if let Name::Log(_, _, seq) = name { Some(seq) } else { None })

@@ -240,3 +240,16 @@ fn a_change_stream_fetches_only_the_large_run_of_the_shard_that_is_furthest_behi
     let found = round(&world, Hlc::from_millis(100), vec![query(1, 200), query(2, 100), query(3, 300)]);
     assert!(found == Some(vec![Found::Postponed, Found::Entries(1, vec![large]), Found::Postponed]));
 }
+
+#[test]
+fn the_last_object_may_be_absent_only_if_its_life_is_forgotten() {
+    let (world, mut first) = archive(0);
+    first.retention.get_or_insert_default().has_forgotten_lives = true;
+    let left = publish(&world, registering(&first, 2, &[]));
+    let sealed = registering(&left, 2, &[Seal { life: LifeId(1), objects: 1 }]);
+    for (agreed, life, is_forgotten) in [(&left, 1, false), (&sealed, 1, false), (&sealed, 2, false), (&sealed, 9, true)] {
+        let last_object = Some(LogPlace { incarnation: INCARNATION, life: LifeId(life), seq: 0 });
+        let found = verdict(&world, Subject { last_object, ..subject(agreed) });
+        assert_eq!(matches!(found, Verdict::Current(_)), is_forgotten, "life {life}: {found:?}");
+    }
+}

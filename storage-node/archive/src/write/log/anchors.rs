@@ -12,7 +12,7 @@ use super::{ArchiveSettings, Ask, guard::Guard, object_missing};
 use crate::{
     Answered,
     format::{
-        layout::Name,
+        layout::{LifeId, Name},
         log_object::{self, EMPTY_BYTES, LogPlace},
     },
     store::{ObjectError, Request, Response},
@@ -105,10 +105,16 @@ impl Anchors {
         let room = REQUESTS_MAX - self.0.values().filter(|search| search.asked.is_some()).count();
         let mut waiting: Vec<_> = self.0.iter_mut().filter(|(_, search)| search.asked.is_none() && search.passed < guard.begun).collect();
         waiting.sort_by_key(|(_, search)| search.passed);
+        let is_unknown = |life: &LifeId| named.document.may_have_forgotten(*life);
         for (anchor, search) in waiting {
             match search.object(*anchor).filter(|object| named.document.first_log(object.life) <= object.seq) {
                 // No restore needs it.
                 None => (search.passed, search.failure) = (u64::MAX, None),
+                // Retention has forgotten its life. Had that begun after the document, it or its successor would be an unknown peer. The next
+                // check asks again, since a seal or gossip may be on its way.
+                Some(object) if is_unknown(&object.life) && !guard.peers.iter().any(is_unknown) => {
+                    (search.passed, search.failure) = (guard.begun, None);
+                }
                 Some(object) if requests.len() < room && search.backoff.is_due(now_ms) => {
                     let key = key(settings, object);
                     let request = match search.next {

@@ -11,7 +11,7 @@ use crate::{
     Answered,
     format::{
         documents::{Beat, Document, Owner},
-        layout::Name,
+        layout::{LifeId, Name},
         log_object::{EMPTY_BYTES, LogPlace},
     },
     limits::{BEAT_PERIOD_MS, CHECK_FRESH_MS, CHECK_PERIOD_MS},
@@ -61,6 +61,8 @@ pub(super) struct Guard {
     pub(super) last_object: Option<LogPlace>,
     /// That object, if a [stand-in](super::anchors) was found in its place.
     pub(super) stand_in: Option<LogPlace>,
+    /// The process that was last heard of each other node.
+    pub(super) peers: Vec<LifeId>,
     probes: [ProbeState; PROBES.len()],
     /// The number of the latest check, from 1 on.
     pub(super) begun: u64,
@@ -183,7 +185,10 @@ impl Guard {
             Probe::SameDocument => Request::Get { key: document(0)?, range: Range::Last(named?.checksum.len() as u64) },
             Probe::NoNextDocument => Request::Head { key: document(1)? },
             Probe::LastObject => match self.last_object {
-                Some(LogPlace { incarnation, life, seq }) if named?.document.first_log(life) <= seq => {
+                // The document names this process, so no life of this store began after it.
+                Some(LogPlace { incarnation, life, seq })
+                    if named?.document.first_log(life) <= seq && !named?.document.may_have_forgotten(life) =>
+                {
                     Request::Head { key: settings.layout.key(Name::Log(incarnation, life, seq)) }
                 }
                 // There is none that retention keeps.

@@ -102,3 +102,11 @@ fn a_short_life_and_its_late_uploads_go_after_its_seal() {
     upload(&archive, 3);
     check_sound(&archive);
 }
+
+#[test]
+fn only_a_later_review_removes_an_entry() {
+    let before = Retention { floor_ms: 1, log: [(LifeId(1), 5)].into(), has_forgotten_lives: true, ..Retention::default() };
+    let after = Retention { floor_ms: 2, log: [(LifeId(2), 7)].into(), ..before.clone() };
+    assert_eq!(before.after_review(&after).as_ref(), Some(&after));
+    assert!(after.after_review(&before).is_some_and(|kept| kept.log.contains_key(&LifeId(2))));
+}
