@@ -86,6 +86,7 @@ fn play(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
 fn note_retention(sim: &mut Simulation) {
     if let Some(newest) = sim.cluster.bucket.as_ref().and_then(|bucket| newest_document(bucket.store.inner(), bucket.first.incarnation)) {
         sim.cx.counts.needed_documents = (newest.first_document(), newest.number);
+        sim.cx.counts.has_forgotten_lives = newest.retention.as_ref().is_some_and(|kept| kept.has_forgotten_lives);
         sim.cx.counts.floor_millis = newest.floor_ms().saturating_sub(EPOCH_MILLIS);
     }
 }

@@ -32,6 +32,8 @@ pub struct Counts {
     pub needed_documents: (u64, u64),
     /// The floor of that newest document, in milliseconds since the run began.
     pub floor_millis: u64,
+    /// Whether that document says that retention has forgotten a process.
+    pub has_forgotten_lives: bool,
     /// Backups of earlier incarnations that were restored at the end.
     pub earlier_backups: u64,
     /// Backups that were restored from an archive with an index of backups.

@@ -6,7 +6,7 @@ use super::{judge, played};
 use strata_e2e::{failure::Failure, say::say};
 use strata_sim::{
     Amnesia, Casualty, Counts, Disaster, Fault, Loss, Mishap, Options, RestorePhase, RestoreStage, Run, Setback, SplitStage, StoreTrouble,
-    Work,
+    TimedFault, Work,
 };
 
 /// Number of runs of a family that are always played.
@@ -289,6 +289,26 @@ fn old_cluster_documents_are_freed_before_faults_and_a_restore() -> Result<(), F
     check_runs(
         |seed| Some(Run::by_operators(seed, true, None)).filter(|run| is_small(run) && fits(&run.options)).map(age),
         |of| of.freed_documents > 0 && of.restores > 0,
+    )
+}
+
+#[test]
+fn ended_processes_are_forgotten_before_a_restore() -> Result<(), Failure> {
+    let fits = |of: &Options| of.starts_at_newest_level && of.time_is_sound && !of.has_table && of.adds_archive_micros.is_none();
+    // 300 processes end, so the first ones lose their seals. The last 30 s are left to retention.
+    let age = |mut run: Run| {
+        (run.options.trouble_micros, run.options.retention_millis) = (490_000_000, Some(1_000));
+        (run.options.store, run.options.clients) = (Some(StoreTrouble::default()), 1);
+        let restart = |nth: u64| TimedFault { at_micros: 10_000_000 + nth * 6_000_000, fault: Fault::CrashAll { micros: vec![1_000; 4] } };
+        run.faults = (1..=75).map(restart).collect();
+        run.losses.truncate(1);
+        run
+    };
+    check_runs(
+        |seed| {
+            Some(Run::by_operators(seed, true, None)).filter(|run| is_small(run) && run.options.nodes == 4 && fits(&run.options)).map(age)
+        },
+        |of| of.has_forgotten_lives && of.restores > 0,
     )
 }
 
