@@ -1,7 +1,7 @@
 //! Backups with ends need neither signs nor marks.
 
 use super::*;
-use crate::format::documents::Fork;
+use crate::{format::documents::Fork, testing::entry};
 
 const SECOND_HARMED: [Outcome; 2] = [Outcome::Whole, Outcome::RefusalOrGap];
 
@@ -105,4 +105,58 @@ fn ends_are_stored_only_where_there_are_some() {
     assert!(!text(&Backup::default()).contains("ends"), "older builds refuse the field");
     let backup = Backup { ends: [(ShardId(1), (7, 9))].into(), ..Backup::default() };
     assert!(text(&backup).contains(r#""ends":{"0000000000000001":[7,9]}"#), "this is a stored format");
+}
+
+#[test]
+fn ends_take_no_room_from_the_records_of_a_document() {
+    let mut document = with_ends(Loss::UnsealedEnd, OBJECTS, 0).newest;
+    let checkpoints: BTreeMap<ShardId, u64> = (0..512).map(|shard| (ShardId(shard), u64::MAX)).collect();
+    let ends = checkpoints.keys().map(|shard| (*shard, (u64::MAX, u64::MAX))).collect();
+    let (backup, mut kept) = (Backup { checkpoints, ends, ..Backup::default() }, Retention::default());
+    let refused = (0..100).find(|time_ms| kept.record(&Backup { time_ms: *time_ms, ..backup.clone() }).is_err());
+    assert_eq!(refused, Some(19), "a full document restarts the review");
+    document.retention = Some(kept);
+    assert!(document.encode().len() < 2 << 20);
+}
+
+fn gap_of(archive: &Archive, name: &str) -> Option<(u64, u64)> {
+    archive.world.plan(Target::Named(name.to_owned()), Options::default()).0.expect("it is planned").shards[0].gap
+}
+
+#[test]
+fn a_backup_stays_whole_beside_a_twin_without_ends() {
+    let mut archive = Archive::new(FeatureLevel::BACKUP_ENDS, Loss::SealedEnd, 2 * OBJECTS);
+    let first = archive.newest.backups()[0].clone();
+    let twin = Backup { name: "twin".to_owned(), recorded_ms: 8_000, ends: [(ShardId(1), (0, 8))].into(), ..first.clone() };
+    archive.publish(Retention { backups: vec![first, twin], ..Retention::default() });
+    for floor in 2 * OBJECTS..2 * OBJECTS + 3 {
+        archive.trim(floor);
+        assert_eq!(gap_of(&archive, "twin"), None, "at floor {floor}");
+    }
+}
+
+/// The retention has passed the backup `old`, but none of its log. The entries from [`OBJECTS`] up to `end` are yet to be put.
+fn passed_with_end(end: u64) -> Archive {
+    let mut archive = Archive::new(FeatureLevel::BACKUP_ENDS, Loss::UnsealedEnd, BACKUPS[1]);
+    let (checkpoints, ends) = ([(ShardId(1), 1)].into(), [(ShardId(1), (0, end))].into());
+    let backups = vec![Backup { name: "old".to_owned(), checkpoints, ends, ..archive.newest.backups()[1].clone() }];
+    archive.world.put_checkpoint(1, 1, 2, cut(0, 300));
+    archive.publish(Retention { floor_ms: 300_000, checkpoints: [(ShardId(1), 2)].into(), backups, ..Retention::default() });
+    archive
+}
+
+#[test]
+fn a_passed_backup_finds_its_end_in_the_log_of_a_slow_clock() {
+    let archive = passed_with_end(OBJECTS);
+    archive.world.put_log(1, 2, 0, &[(1, 0, vec![entry(OBJECTS, 1_000, "")])]);
+    (1..=8).for_each(|seq| archive.world.put_log(1, 2, seq, &[(2, 0, entries(seq, seq))]));
+    assert_eq!(gap_of(&archive, "old"), None);
+}
+
+#[test]
+fn a_passed_backup_finds_its_next_entry_in_the_log_of_a_fast_clock() {
+    let archive = passed_with_end(OBJECTS + 1);
+    archive.world.put_log(1, 2, 0, &[(1, 0, vec![entry(OBJECTS, 200_000, "next")])]);
+    archive.world.put_log(1, 1, BACKUPS[1], &[(1, 0, vec![entry(OBJECTS + 1, 200_000, "")])]);
+    assert_eq!(gap_of(&archive, "old"), None);
 }
