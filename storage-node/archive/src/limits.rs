@@ -137,8 +137,9 @@ pub const ENDS_OBJECTS_READ: u64 = 16;
 /// How many log objects of a life one review passes at most: what it finds is removed before the next one. A busy node writes 90,000 a day.
 pub const REVIEWED_MAX: u64 = 5_000_000;
 
-/// How many checkpoints the backups of a cluster document name together: it is one Raft entry, and these take about 400 KB of it. A backup with an object
-/// of its own does not count. One beyond that is not recorded, and holds the floor back.
+/// How many checkpoints the backups of a cluster document name together: it is one Raft entry, and these take about 400 KB of it.
+/// With their ends they take under 2 MiB, far below [`ENTRY_BYTES_MAX`], and only until the records move to objects of their own, where they
+/// do not count. A backup beyond this number is not recorded, and holds the floor back.
 pub const BACKUP_CHECKPOINTS_MAX: usize = 10_000;
 
 /// Maximum number of backups of an incarnation: hourly ones for a year fit. The leader's report lists them all, in up to 4 MB.

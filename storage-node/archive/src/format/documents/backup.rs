@@ -91,10 +91,10 @@ impl Backup {
         }
     }
 
-    /// Its share of [`BACKUP_CHECKPOINTS_MAX`]. A checkpoint takes about 40 bytes, an end as many as two, and the other fields of a
-    /// whole record as many as eight.
-    pub fn weight(&self) -> usize {
-        if self.object.is_some() { 0 } else { self.checkpoints.len() + 2 * self.ends.len() + 8 }
+    /// Its share of [`BACKUP_CHECKPOINTS_MAX`]. A checkpoint takes about 40 bytes, or 130 with its end. The other fields of a whole
+    /// record count as eight.
+    fn weight(&self) -> usize {
+        if self.object.is_some() { 0 } else { self.checkpoints.len() + 8 }
     }
 }
 

@@ -47,7 +47,7 @@ fn expand_if_alike(known: &ClusterDocument, next: &ClusterDocument, wanted_ms: u
 
 /// Whether another backup would be refused until the whole records have moved out of the document, which waits for other work.
 fn must_make_room(document: &ClusterDocument) -> bool {
-    let Some(largest) = document.backups().iter().max_by_key(|backup| backup.weight()) else { return false };
+    let Some(largest) = document.backups().iter().max_by_key(|backup| backup.checkpoints.len()) else { return false };
     let another = Backup { time_ms: u64::MAX, ..largest.clone() };
     document.has_backups_to_move() && document.retention.clone().is_some_and(|mut kept| kept.record(&another).is_err())
 }
