@@ -34,10 +34,11 @@ impl Target {
         self.backup_in(found).filter(|_| is_unread).map_or_else(|| self.clone(), Target::from)
     }
 
-    /// The [end](Backup::ends) of a shard in the backup that it means. The record goes first, since retention keeps the log by that.
+    /// The [end](Backup::ends) of a shard in the backup that it means. A record decides even if it has none: retention keeps the
+    /// log by that record, which may be that of another backup of the same moment.
     pub(super) fn end_of(&self, recorded: Option<&Backup>, shard: ShardId) -> Option<(u64, u64)> {
         let Target::Backup { ends, .. } = self else { return None };
-        let end = recorded.and_then(|backup| backup.ends.get(&shard)).or_else(|| ends.get(&shard));
+        let end = recorded.map_or(ends, |backup| &backup.ends).get(&shard);
         end.copied().filter(|_| !planted(Mistake::BackupEndIgnored))
     }
 
