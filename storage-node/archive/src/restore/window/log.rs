@@ -49,7 +49,7 @@ pub(crate) enum End {
     Expected(u64),
     /// A backup was recorded, so all of its log was in the bucket by then. Only a hole is looked into.
     Recorded(u64),
-    /// What followed that backup was trimmed, so holes say nothing.
+    /// What followed that backup was trimmed, so only holes before its ends say anything.
     Trimmed(u64),
 }
 
@@ -69,6 +69,7 @@ enum Progress {
     /// Entries lie behind a hole; the first of them was uploaded at this moment. A later life may begin with an old entry, so the hole may
     /// be only log that has not been read yet.
     Torn {
+        reached: u64,
         made_ms: u64,
     },
     Passed,
@@ -87,7 +88,7 @@ impl Goal {
         }
         let counts = |span: &Span| span.run.last > reached && self.stretch.bounds_of(span.run.fork_epoch).is_some();
         let made = hole.and_then(|_| found.spans(self.stretch.shard).filter(counts).map(|span| span.made).min());
-        made.map_or(Progress::Open { reached }, |made| Progress::Torn { made_ms: made.millis() })
+        made.map_or(Progress::Open { reached }, |made| Progress::Torn { reached, made_ms: made.millis() })
     }
 
     /// Whether log behind the frontier may take the shard further.
@@ -96,21 +97,22 @@ impl Goal {
         match (self.progress(found), end) {
             // The next entry was archived, whatever time it bears.
             (Progress::Open { reached }, _) if reached < self.backup_end => true,
+            (Progress::Torn { reached, made_ms }, _) if reached < self.backup_end => may_follow(made_ms),
             (Progress::Passed, _) | (_, End::Trimmed(_)) | (Progress::Open { .. }, End::Recorded(_)) => false,
             // An earlier plan has reached this cut.
             _ if self.limit.until == Hlc::MAX && self.limit.last < u64::MAX => true,
             // A hole is filled by the next leader, or never.
-            (Progress::Torn { made_ms }, _) => may_follow(made_ms),
+            (Progress::Torn { made_ms, .. }, _) => may_follow(made_ms),
             (Progress::Open { .. }, End::Expected(_)) => self.dropped_ms.is_none_or(may_follow),
         }
     }
 
     /// Whether entries are known to exist that were not found.
-    fn has_hole(&self, found: &IncarnationSurvey) -> bool {
+    fn has_hole(&self, found: &IncarnationSurvey, end: End) -> bool {
         match self.progress(found) {
-            Progress::Open { reached } => {
-                self.limit.last < u64::MAX || reached < self.backup_end || self.later_index.is_some_and(|later| later > reached)
-            }
+            Progress::Open { reached } | Progress::Torn { reached, .. } if reached < self.backup_end => true,
+            _ if matches!(end, End::Trimmed(_)) => false,
+            Progress::Open { reached } => self.limit.last < u64::MAX || self.later_index.is_some_and(|later| later > reached),
             Progress::Torn { .. } => true,
             Progress::Passed => false,
         }
@@ -165,8 +167,8 @@ pub(crate) async fn read_log(source: &Source, found: &mut IncarnationSurvey, goa
         advance(readers, found, &goals, &folding, end).await;
 
         // Raft's own entries have only a rough HLC, so a life with a wrong clock may hold them before the start.
-        let may_widen = !matches!(end, End::Trimmed(_)) && objects_before < WIDENED_OBJECTS && !planted(Mistake::HoleNotWidened);
-        if may_widen && goals.iter().any(|goal| goal.has_hole(found)) {
+        let may_widen = objects_before < WIDENED_OBJECTS && !planted(Mistake::HoleNotWidened);
+        if may_widen && goals.iter().any(|goal| goal.has_hole(found, end)) {
             objects_before = WIDENED_OBJECTS;
             // A life that began with a slow clock seems old, and hides those before it. No margin covers every clock.
             lives = source.lives_since(found, oldest, 0).await;
