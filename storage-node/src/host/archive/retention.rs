@@ -47,7 +47,7 @@ pub(crate) struct Retaining {
     /// The number of the last cluster document for whose agreement the log was flushed.
     flushed: Option<u64>,
     /// Whether the published document names a process of each node.
-    are_all_registered: bool,
+    pub(super) are_all_registered: bool,
     backups: BackupOrders,
     earlier: earlier::Earlier,
     work: Option<(u64, Work)>,

@@ -233,6 +233,18 @@ fn a_copy_with_an_uncompared_shard_waits_while_the_original_runs_and_then_record
 }
 
 #[test]
+fn retention_may_forget_lives_until_the_directory_has_an_unregistered_node() {
+    let mut node = Node::archiving();
+    let own = node.host.state_mut().identity.store;
+    for store in [own, StoreId(own.0 + 1)] {
+        let (zone, peer, client_host) = Default::default();
+        node.host.state_mut().nodes.push(strata_node_api::NodeAddress { store, zone, peer, client_host, plain_port: 1, cluster_port: 2 });
+        node.run(2);
+        assert_eq!(node.host.archiver().0.open.as_ref().expect("it was opened").retaining.are_all_registered, store == own);
+    }
+}
+
+#[test]
 fn uploads_of_a_peer_that_is_heard_again_hold_no_document_back() {
     let mut node = Node::new(1);
     for seq in 0..20 {

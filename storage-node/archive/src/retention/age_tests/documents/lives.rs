@@ -1,7 +1,11 @@
 //! Retention forgets the processes that ended long ago.
 
 use super::*;
-use crate::format::{documents::Seal, layout::LifeId};
+use crate::{
+    format::{documents::Seal, layout::LifeId},
+    retention::{self, Review},
+};
+use std::collections::BTreeMap;
 
 /// An archive at a level, and its current life.
 fn at_level(level: FeatureLevel) -> (Archive, LifeId) {
@@ -109,4 +113,22 @@ fn only_a_later_review_removes_an_entry() {
     let after = Retention { floor_ms: 2, log: [(LifeId(2), 7)].into(), ..before.clone() };
     assert_eq!(before.after_review(&after).as_ref(), Some(&after));
     assert!(after.after_review(&before).is_some_and(|kept| kept.log.contains_key(&LifeId(2))));
+}
+
+#[test]
+fn nothing_is_forgotten_while_any_node_is_unregistered() {
+    let (mut archive, life) = at_level(FeatureLevel::DOCUMENT_TOMBSTONES);
+    age(&mut archive, 20);
+    archive.newest.raise_level(FeatureLevel::FORGOTTEN_LIVES);
+    let entry = |archive: &Archive, are_all_registered: bool| {
+        let (document, floor_ms) = (archive.newest.clone(), archive.newest.floor_ms() + 1);
+        let subject = retention::Subject { place: place(), layout: layout(), document, floor_ms, pinned: BTreeMap::new() };
+        let mut review = Review::forgetting(subject, are_all_registered);
+        archive.serve(review.step(0, TaskEvent::Tick), |id, answered| review.step(0, TaskEvent::Answered { id, answered }));
+        review.finished().expect("all is answered").log.get(&life).copied()
+    };
+    let end = DAY * OBJECTS;
+    assert_eq!((entry(&archive, false), entry(&archive, true)), (Some(end - ENDS_OBJECTS_READ), Some(end)));
+    trim_and_sweep(&mut archive);
+    assert_eq!((entry(&archive, false), entry(&archive, true)), (Some(end), None));
 }
