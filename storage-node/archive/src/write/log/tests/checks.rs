@@ -177,18 +177,36 @@ fn held_entries_stay_in_the_log_until_they_are_released() {
     }
 }
 
+/// The next document says that retention has forgotten a life.
+fn publish_forgetting(bench: &Bench) {
+    let mut next = bench.archive.guard.registration.newest().expect("it is registered").document.clone();
+    next.number += 1;
+    next.retention.get_or_insert_default().has_forgotten_lives = true;
+    bench.store.bucket().tamper(&registration::key(&settings(), next.number), |_| Some(next.encode()));
+}
+
 #[test]
 fn the_objects_of_a_forgotten_life_may_be_absent_unless_the_document_is_older_than_a_peer() {
     for (peers, archived) in [(Vec::new(), 6), (vec![LifeId(9)], 5), (vec![LifeId(10)], 5)] {
         let mut bench = former_follower();
         bench.archive.note_peers(peers);
         bench.archive.guard.last_object = Some(LogPlace { incarnation: INCARNATION, life: LifeId(8), seq: 3 });
-        let mut next = bench.archive.guard.registration.newest().expect("it is registered").document.clone();
-        next.number += 1;
-        next.retention.get_or_insert_default().has_forgotten_lives = true;
-        bench.store.bucket().tamper(&registration::key(&settings(), next.number), |_| Some(next.encode()));
+        publish_forgetting(&bench);
         bench.commit(SHARD, vec![entry(6, bench.now_ms, "a")]);
         bench.run(30_000);
         assert_eq!((bench.shard().archived.index, misses(&bench, 2)), (archived, archived == 5));
     }
+}
+
+#[test]
+fn a_lost_anchor_is_noticed_after_a_crash_loop_has_displaced_the_seal_of_its_life() {
+    let mut bench = former_follower();
+    (0..2).for_each(|seq| set_object(&bench, seq, Some(500)));
+    publish_forgetting(&bench);
+    bench.commit(SHARD, vec![entry(6, 0, "a")]);
+    bench.run(30_000);
+    assert_eq!((bench.shard().archived.index, misses(&bench, 2)), (5, true));
+    set_object(&bench, 2, Some(500));
+    bench.run(20_000);
+    assert_eq!((bench.shard().archived.index, bench.archive.is_incomplete()), (6, false));
 }
