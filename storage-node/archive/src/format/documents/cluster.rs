@@ -296,7 +296,7 @@ impl ClusterDocument {
     }
 
     /// Whether retention may have deleted the whole log of a life, and then its entry. A life that began after this document looks the same, and
-    /// so does one that has just left and awaits its seal.
+    /// so does one that has just left and awaits its seal, or has lost its seal before it got an entry.
     pub(crate) fn may_have_forgotten(&self, life: LifeId) -> bool {
         self.retention.as_ref().is_some_and(|kept| kept.has_forgotten_lives && !kept.log.contains_key(&life))
             && !self.names(life)

@@ -49,6 +49,9 @@ struct Search {
 enum Action {
     #[default]
     Look,
+    /// Looks for the first object of its life. A crash loop can leave a life that still counts without seal and entry, but only a forgotten
+    /// one has no log.
+    LookForFirst,
     WriteDate,
     ReadDate,
 }
@@ -62,6 +65,12 @@ impl Search {
 
 fn key(settings: &ArchiveSettings, LogPlace { incarnation, life, seq }: LogPlace) -> String {
     settings.layout.key(Name::Log(incarnation, life, seq))
+}
+
+/// Whether the document knows nothing of a life. Had that begun after the document, it or its successor would be an unknown peer.
+fn may_be_forgotten(guard: &Guard, life: LifeId) -> bool {
+    let Some(named) = &guard.registration.named_in else { return false };
+    named.document.may_have_forgotten(life) && !guard.peers.iter().any(|peer| named.document.may_have_forgotten(*peer))
 }
 
 impl Anchors {
@@ -105,20 +114,15 @@ impl Anchors {
         let room = REQUESTS_MAX - self.0.values().filter(|search| search.asked.is_some()).count();
         let mut waiting: Vec<_> = self.0.iter_mut().filter(|(_, search)| search.asked.is_none() && search.passed < guard.begun).collect();
         waiting.sort_by_key(|(_, search)| search.passed);
-        let is_unknown = |life: &LifeId| named.document.may_have_forgotten(*life);
         for (anchor, search) in waiting {
             match search.object(*anchor).filter(|object| named.document.first_log(object.life) <= object.seq) {
                 // No restore needs it.
                 None => (search.passed, search.failure) = (u64::MAX, None),
-                // Retention has forgotten its life. Had that begun after the document, it or its successor would be an unknown peer. The next
-                // check asks again, since a seal or gossip may be on its way.
-                Some(object) if is_unknown(&object.life) && !guard.peers.iter().any(is_unknown) => {
-                    (search.passed, search.failure) = (guard.begun, None);
-                }
                 Some(object) if requests.len() < room && search.backoff.is_due(now_ms) => {
-                    let key = key(settings, object);
+                    let seq = if matches!(search.next, Action::LookForFirst) { 0 } else { object.seq };
+                    let key = key(settings, LogPlace { seq, ..object });
                     let request = match search.next {
-                        Action::Look => Request::Head { key },
+                        Action::Look | Action::LookForFirst => Request::Head { key },
                         Action::WriteDate => Request::put(key, log_object::encode(object, 0, search.date, &[])),
                         Action::ReadDate => Request::get(key),
                     };
@@ -134,8 +138,23 @@ impl Anchors {
     pub(super) fn answered(&mut self, now_ms: u64, settings: &ArchiveSettings, guard: &Guard, anchor: LogPlace, answered: Answered) {
         let Some(search) = self.0.get_mut(&anchor) else { return };
         let (Some(check), Some(object)) = (search.asked.take(), search.object(anchor)) else { return };
+        let action = std::mem::take(&mut search.next);
+        let seems_forgotten = answered.as_ref().is_err_and(ObjectError::is_not_found) && may_be_forgotten(guard, object.life);
+        let missing = || object_missing(&settings.place, &settings.layout, &key(settings, object));
+        let answered = match (action, seems_forgotten) {
+            (Action::Look, true) => {
+                search.next = Action::LookForFirst;
+                return;
+            }
+            // The next check asks again, since a seal or gossip may be on its way.
+            (Action::LookForFirst, true) => {
+                (search.passed, search.failure, search.backoff) = (check, None, Backoff::default());
+                return;
+            }
+            (Action::LookForFirst, false) => Err(answered.err().unwrap_or_else(missing)),
+            _ => answered,
+        };
         let since = search.failure.take().map_or(guard.begun, |(_, since)| since);
-        search.next = Action::Look;
         match answered {
             Ok(Response::Size { size }) if size > EMPTY_BYTES => (search.passed, search.backoff) = (check, Backoff::default()),
             Ok(Response::Size { size }) if size < EMPTY_BYTES => search.next = Action::WriteDate,
@@ -146,7 +165,6 @@ impl Anchors {
             },
             Ok(_) => search.lost += 1,
             Err(error) => {
-                let missing = || object_missing(&settings.place, &settings.layout, &key(settings, object));
                 search.failure = Some((if error.is_not_found() { missing() } else { error }, since));
                 search.backoff.fail(now_ms);
             }
