@@ -123,6 +123,16 @@ fn the_fixture_of_a_trimmed_archive_with_a_backup_opens() {
 }
 
 #[test]
+fn the_fixture_with_ends_and_forgotten_lives_opens() {
+    let mut document = ClusterDocument::decode(include_bytes!("../../../testdata/format/v1/cluster_trimmed.json")).expect("it opens");
+    let kept = document.retention.as_mut().expect("it is trimmed");
+    kept.has_forgotten_lives = true;
+    kept.backups[0].ends = [(ShardId(7), (1, 130))].into();
+    let fixture = include_bytes!("../../../testdata/format/v1/cluster_ends_and_forgotten.json");
+    check(&document, fixture, fixture);
+}
+
+#[test]
 fn no_bit_can_flip_in_a_document() {
     for whole in [cluster().encode(), checkpoint().encode(), owner().encode()] {
         for bit in 0..whole.len() * 8 {
