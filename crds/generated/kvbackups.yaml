@@ -93,7 +93,7 @@ spec:
                       nullable: true
                       type: integer
                     endIndex:
-                      description: No write of the backup lies behind this index of the shard's log. Set from feature level 10 on.
+                      description: No write of the backup comes after this index of the shard's log. Set from feature level 10 on.
                       format: int64
                       nullable: true
                       type: integer

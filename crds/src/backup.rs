@@ -98,7 +98,7 @@ pub struct BackupCheckpoint {
     pub bytes: i64,
     /// The checkpoint holds the state of its shard as of this time, in milliseconds since the Unix epoch.
     pub last_write_millis: i64,
-    /// No write of the backup lies behind this index of the shard's log. Set from feature level 10 on.
+    /// No write of the backup comes after this index of the shard's log. Set from feature level 10 on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_index: Option<i64>,
     /// Which history of the shard `endIndex` belongs to. Each forced recovery begins a new one.

@@ -295,7 +295,7 @@ fn beyond_end(source: &Source, plan: &PlannedRestore) -> Option<String> {
         Moment::Latest | Moment::LatestExcept(_) => return None,
         Moment::Time(wanted) => wanted,
         Moment::Backup { .. } | Moment::Named(_) => {
-            let remedy = "choose another backup, or set onTargetBeyondEnd to RestoreToLatest";
+            let remedy = "put back the lost log objects, choose another backup, or set onTargetBeyondEnd to RestoreToLatest";
             return Some(format!("{}, so writes of the backup may be missing: {remedy}", torn?));
         }
     };

@@ -221,7 +221,8 @@ fn check(wish: &Wish, plan: &PlannedRestore) -> Result<(), String> {
         Some(torn) => {
             let (shard, after) = (torn.shard, rfc3339(torn.cut.hlc.millis()));
             Err(format!(
-                "the log of shard {shard} in {path} has a gap after {after}, so{moment} may lack writes: choose another moment, or {accept}"
+                "the log of shard {shard} in {path} has a gap after {after}, so{moment} may lack writes: put back the lost log objects, \
+                 choose another moment, or {accept}"
             ))
         }
         None => Ok(()),

@@ -96,8 +96,8 @@ fn restorable(shard: &ShardPlan) -> ShardRestorable {
 fn bytes_if_whole(plan: &Plan) -> Result<u64, String> {
     match plan.shards.iter().find(|shard| shard.gap.is_some()) {
         Some(torn) => Err(format!(
-            "the log of shard {} has a gap after entry {}, so writes may be missing; to accept that, restore with \
-             --restore-to-latest or onTargetBeyondEnd: RestoreToLatest",
+            "the log of shard {} has a gap after entry {}, so writes may be missing; put back the lost log objects, or accept that \
+             and restore with --restore-to-latest or onTargetBeyondEnd: RestoreToLatest",
             torn.shard, torn.cut.index
         )),
         None => Ok(plan.file_bytes() + plan.log_bytes()),
