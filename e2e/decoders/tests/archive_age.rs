@@ -40,6 +40,8 @@ struct Archive {
     age: u64,
     /// Whether the idle shard is stamped before each round of checkpoints. Otherwise it has one entry and one checkpoint, as older builds leave it.
     is_stamped: bool,
+    /// Whether backups record their ends, as from feature level 10 on.
+    has_ends: bool,
 }
 
 fn hlc(second: u64) -> Hlc {
@@ -58,7 +60,7 @@ fn layout() -> Layout {
 impl Archive {
     /// It ends just before the next checkpoints, when a restore reads the most.
     fn of_days(days: u64, is_stamped: bool) -> Archive {
-        Archive { age: (days * DAY).next_multiple_of(PERIOD) - 1, is_stamped }
+        Archive { age: (days * DAY).next_multiple_of(PERIOD) - 1, is_stamped, has_ends: false }
     }
 
     /// The last index of a shard after a second.
@@ -97,7 +99,8 @@ impl Archive {
             let second = between_checkpoints(day * DAY);
             let checkpoints = (0..SHARDS).map(|shard| (ShardId(shard), second / PERIOD)).collect();
             let time_ms = hlc(second).millis();
-            Backup { name: format!("day-{day}"), time_ms, recorded_ms: time_ms + 5_000, checkpoints, ..Backup::default() }
+            let ends = (0..SHARDS).filter(|_| self.has_ends).map(|shard| (ShardId(shard), (0, self.index(shard, second + 3)))).collect();
+            Backup { name: format!("day-{day}"), time_ms, recorded_ms: time_ms + 5_000, checkpoints, ends, ..Backup::default() }
         };
         let shard = |shard| ShardDocument {
             shard: ShardId(shard),
@@ -228,8 +231,17 @@ fn a_plan_after_a_year_costs_about_as_much_as_after_a_day() {
 }
 
 #[test]
+fn the_ends_of_a_backup_cost_no_requests() {
+    let [without, with] = [false, true].map(|has_ends| {
+        let archive = Archive { has_ends, ..Archive::of_days(365, true) };
+        archive.plan(Target::Named("day-350".to_owned()), between_checkpoints(350 * DAY)).0
+    });
+    assert!(with <= without, "{with} requests instead of {without}");
+}
+
+#[test]
 fn an_idle_shard_without_stamps_costs_requests_but_no_memory() {
-    let [short, long] = [2, 16].map(|periods| Archive { age: periods * PERIOD - 1, is_stamped: false });
+    let [short, long] = [2, 16].map(|periods| Archive { age: periods * PERIOD - 1, is_stamped: false, has_ends: false });
     let (short, long) = (short.plan(Target::Latest, short.age), long.plan(Target::Latest, long.age));
     say(format!("plan latest without stamps: {} requests, {} KiB; {} requests, {} KiB", short.0, short.1 >> 10, long.0, long.1 >> 10));
     assert!(long.0 > 7 * short.0 && long.1 * 10 <= short.1 * 11);

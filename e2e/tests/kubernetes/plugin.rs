@@ -52,6 +52,8 @@ pub async fn the_plugin_shows_a_cluster_and_backs_it_up(world: &mut World) -> Re
         let value = field(line, pointer).await?;
         Failure::unless(value == expected, || format!("{line} has {value} at {pointer}"))?;
     }
+    let ends = world.kube.kubectl(&["get", "kvb", "by-plugin", "--output", "jsonpath={.status.checkpoints[*].endIndex}"]).await?;
+    Failure::unless(ends.split_whitespace().count() == 16, || format!("the backup has the ends {ends:?}"))?;
     for (line, words) in [("status shwon", "shown"), ("restore plan --store s3 --path no/where", "NothingToRestore")] {
         let said = strata(line).await.map_err(|failure| failure.to_string());
         Failure::unless(said.as_ref().is_err_and(|error| error.contains(words)), || format!("{line} gives {said:?}"))?;
