@@ -123,6 +123,7 @@ pub const FORMATS: &[Format] = &[
             "storage-node/archive/testdata/format/v1/cluster_epoch.json",
             "storage-node/archive/testdata/format/v1/cluster_cold_abandoned.json",
             "storage-node/archive/testdata/format/v1/cluster_trimmed.json",
+            "storage-node/archive/testdata/format/v1/cluster_ends_and_forgotten.json",
             "storage-node/archive/testdata/format/v1/cluster_backup_line.json",
             "storage-node/archive/testdata/format/v1/cluster_backup_index.json",
         ],
