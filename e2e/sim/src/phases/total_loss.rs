@@ -20,6 +20,7 @@ use crate::{
 use std::collections::BTreeMap;
 use strata_base::StoreId;
 use strata_crds::ErrorClass;
+use strata_engine::tablet::TabletStore;
 use strata_node_api::{ShardReport, SourceNeed};
 
 /// Every disk is lost, again and again, amid a restore too; what is restored must serve.
@@ -68,8 +69,9 @@ pub(super) fn play(sim: &mut Simulation, losses: &[Loss]) -> Result<(), Violatio
         let served = sim.run_until(sim.cx.now() + RESTORED_BOUND, |sim| sim.workloads.clients.is_idle())?;
         must_live(served, || {
             format!(
-                "it was restored, and these were never served: {}; {}",
+                "it was restored, and these were never served: {}; {}; {}",
                 sim.workloads.clients.unserved(),
+                sim.cluster.describe_replicas(),
                 sim.cluster.describe_archives()
             )
         })?;
@@ -154,10 +156,13 @@ fn lose_most(sim: &mut Simulation) -> Result<(), Violation> {
     let knows_cluster = |disk: &Disk| disk.identity.membership.is_some() && disk.damaged.is_empty();
     let members: Vec<usize> = (0..sim.cluster.nodes.len()).filter(|node| knows_cluster(&sim.cluster.nodes[*node].disk)).collect();
     let Some(first) = sim.cx.rng.operator.choice(members) else { return Ok(()) };
+    let survivors = sim.cx.options.replicas.saturating_sub(1) / 2;
+    if survivors > 0 && have_only_joined(&sim.cluster, first, survivors) {
+        return Ok(());
+    }
     // Soon after a loss the status says that the cluster runs, and no disk holds any of it.
     let Some(operators) = sim.control.operators.as_mut().filter(|of| is_chosen && of.checker.living.is_some()) else { return Ok(()) };
     operators.declare_beside_minority(&sim.cx);
-    let survivors = sim.cx.options.replicas.saturating_sub(1) / 2;
     sim.cx.tell(format!("all but {survivors} disks are lost, and the KVCluster is declared anew"));
     for nth in 0..sim.cluster.nodes.len() {
         let node = (first + nth) % sim.cluster.nodes.len();
@@ -174,6 +179,13 @@ fn lose_most(sim: &mut Simulation) -> Result<(), Violation> {
     let refused = sim.run_until(sim.cx.now() + FOUNDED_BOUND, |sim| sim.control.is_refused(ErrorClass::AmbiguousBootstrap))?;
     must_live(refused, || format!("a minority of the disks is left, and nobody says so: {}", sim.control.describe()))?;
     Ok(())
+}
+
+/// Whether neither the bucket nor `count` disks from `first` on show that the cluster ran. Operators treat such disks as empty.
+fn have_only_joined(cluster: &Cluster, first: usize, count: usize) -> bool {
+    let disks = || cluster.nodes.iter().map(|node| &node.disk);
+    let is_bare = |disk: &Disk| disk.identity.catalog.is_null() && disk.tablets.shards().is_ok_and(|shards| shards.is_empty());
+    !disks().any(|disk| disk.identity.is_published) && disks().cycle().skip(first).take(count).all(is_bare)
 }
 
 /// Every process and every disk is lost; the bucket stays. Plans a new incarnation from it, and holds the plan to what was promised. Whether

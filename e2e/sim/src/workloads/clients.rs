@@ -55,6 +55,8 @@ pub(crate) struct Clients {
     next_token: Token,
     /// Once it is there, what is left to do; nothing else is begun.
     closing: Option<VecDeque<(String, Call)>>,
+    /// Why each node last refused a command.
+    refusals: BTreeMap<usize, NotDone>,
     generator: Generator,
     followers: FollowerReads,
     pub(crate) ledger: Ledger,
@@ -97,7 +99,7 @@ impl Clients {
         let waiting = self.pending.values().map(|pending| (&pending.key, pending.call.name));
         let again = self.clients.iter().flat_map(|client| &client.again).map(|(key, call)| (key, call.name));
         let left = self.closing.iter().flatten().map(|(key, call)| (key, call.name));
-        format!("{:?}", waiting.chain(again).chain(left).take(8).collect::<Vec<_>>())
+        format!("{:?}, last refusals {:?}", waiting.chain(again).chain(left).take(8).collect::<Vec<_>>(), self.refusals)
     }
 
     /// Whether any command waits for its outcome.
@@ -197,6 +199,7 @@ impl Clients {
         self.ledger.refused += u64::from(matches!(outcome, Outcome::Reply(_)) && fate == Fate::Failed);
         let mut pause = cx.rng.clients.u64(MILLI..=cx.options.think_micros);
         if let (Outcome::NotDone(why), Fate::Failed) = (outcome, &fate) {
+            self.refusals.insert(pending.node, *why);
             let hinted = match why {
                 NotDone::NotLeader(Some(store)) => cluster.nodes.iter().position(|node| node.store() == *store),
                 _ => None,
