@@ -1,7 +1,7 @@
 use super::*;
 use crate::{
     Answered, Call, CallId, Entry,
-    format::documents::{Document, LifeDocument},
+    format::documents::{Document, LifeDocument, ShardDocument, SplitFrom},
     limits::{ENDS_OBJECTS_READ, SEALS_MAX},
     read::history::{Found, History, Query},
     restore::{Options, Target},
@@ -227,6 +227,22 @@ fn a_change_stream_reads_a_late_upload_only_where_it_fills_a_hole() {
         world.put_log(1, 2, 0, &[(SHARD.0, 0, vec![of_successor.clone()])]);
         expected.push(of_successor);
         assert_eq!(streamed(&world, last), Some(vec![Found::Entries(last, expected)]));
+    }
+}
+
+#[test]
+fn a_change_stream_skips_the_log_of_a_parent_only_if_its_position_is_past_the_split() {
+    let ((world, first), child, next) = (archive(4), ShardId(8), entry(6, 20_000, "next"));
+    let split_from = Some(SplitFrom { shard: SHARD, is_finished: true });
+    let mut second = ClusterDocument { number: 1, ..first.clone() };
+    second.shards.push(ShardDocument { shard: child, start: cut(0, 4), split_from, ..first.shards[0].clone() });
+    publish(&world, second);
+    world.put_log(1, 1, 4, &[(child.0, 0, entries(5, 5))]);
+    world.put_log(1, 1, 5, &[(child.0, 0, vec![next.clone()])]);
+    for (after_ms, last, expected) in [(3_000, 4, entries(4, 4)), (19_000, 6, vec![next])] {
+        let after = Hlc::from_millis(after_ms);
+        let query = Query { shard: child, fork_epoch: 0, after, index: Some(3), last, bytes: u64::MAX };
+        assert_eq!(round(&world, after, vec![query]), Some(vec![Found::Entries(last, expected)]), "after {after_ms} ms");
     }
 }
 
