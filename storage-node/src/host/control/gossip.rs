@@ -48,7 +48,9 @@ impl Control {
 
     pub(crate) fn on_gossip<T>(&mut self, cx: &mut ControlContext<'_, T>, from: StoreId, wall_ms: u64, routes: &[Route]) {
         self.state.clock.hear(cx.env.now, from, wall_ms);
-        for route in routes {
+        // The directory lists every pod's store, also an empty one that will join a restored cluster. Old routes would hide its new ones.
+        let Some(incarnation) = self.state.incarnation() else { return };
+        for route in routes.iter().filter(|route| route.shard.table_in(incarnation).is_some()) {
             self.routes_changed |= self.state.routes.learn(route);
             if !route.stores.contains(&self.state.identity.store) && cx.shards.status(route.shard).is_some() {
                 self.give(cx, route.shard, Task::Removed(route.epoch, route.term));
@@ -61,5 +63,34 @@ impl Control {
         for led in led.iter().filter(|led| !self.was_ready && self.state.placement.has(led.shard)) {
             self.give(cx, led.shard, Task::Led(*led));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        clock::Moment,
+        host::{Event, Host, testing::host_over_log},
+    };
+    use strata_base::{Epoch, IncarnationId, ShardId, SlotRange, TableId};
+    use strata_engine::identity::Membership;
+
+    fn learns_route_of(host: &mut Host<()>, incarnation: u64) -> bool {
+        let (shard, from, table) = (ShardId::derive(incarnation, 0, 0), StoreId(2), TableId::DEFAULT);
+        let routes = vec![Route { shard, table, slots: SlotRange::ALL, epoch: Epoch(1), term: 7, leader: Some(from), stores: vec![from] }];
+        let ArchiveGossip { registered, sighting, horizon, log_objects } = ArchiveGossip::default();
+        let gossip = PeerMessage::Gossip { wall_ms: 0, routes, life: LifeId(1), registered, sighting, horizon, log_objects };
+        host.turn(Moment::default(), [Event::Messages { from, messages: vec![gossip] }]);
+        host.state_mut().routes.by_shard(shard).is_some()
+    }
+
+    #[test]
+    fn a_store_learns_only_the_routes_of_the_incarnation_that_it_has_joined() {
+        let mut host = host_over_log(Default::default());
+        assert!(!learns_route_of(&mut host, 1));
+        host.join(Membership { cluster: "shop".to_owned(), incarnation: IncarnationId(2) });
+        assert!(!learns_route_of(&mut host, 1));
+        assert!(learns_route_of(&mut host, 2));
     }
 }
