@@ -84,3 +84,15 @@ fn nodes_get_the_files_that_their_settings_name() {
     });
     expect_all([compare("testdata/builders/identities.txt", &recorded.join("\n"))]);
 }
+
+#[test]
+fn nodes_get_the_setting_for_bucket_keys() {
+    let cluster = "{metadata: {name: orders, namespace: shop}, spec: {version: 0.1.0, nodes: 3, storage: {size: 1Gi}, archive: {objectStoreRef: {name: s3}}}}";
+    let cluster: KVCluster = serde_yaml_ng::from_str(cluster).expect("a KVCluster");
+    for value in [false, true] {
+        let store =
+            store(&format!("bucket: ours, credentialsSecretRef: {{name: keys}}, encryption: {{type: SSE-KMS, bucketKey: {value}}}"));
+        let file = configuration(&cluster, Stores::of(Some(&store)));
+        assert!(file.contains(&format!("\nbucket_key = {value}\n")), "{file}");
+    }
+}

@@ -231,6 +231,9 @@ impl Read for Pieces<'_> {
 }
 
 #[cfg(test)]
+mod version_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
 

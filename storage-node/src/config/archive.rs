@@ -369,6 +369,16 @@ mod tests {
     }
 
     #[test]
+    fn a_bucket_key_is_a_switch_for_kms() {
+        let variables = [("STRATA_ARCHIVE_BUCKET_KEY", "false")];
+        let config = parse(&format!("{NODE}{ARCHIVE}encryption = 'Kms'\nbucket_key = true\n"), &variables).expect("valid");
+        let options = config.archive.expect("there is a section").options();
+        assert!(format!("{options:?}").contains("bucket_key: Some(false)"));
+        let error = parse(&format!("{NODE}{ARCHIVE}"), &variables).expect_err("must be refused").to_string();
+        assert!(error.contains("archive.bucket_key is for SSE-KMS"), "{error}");
+    }
+
+    #[test]
     fn a_number_for_a_name_stays_a_name() {
         let config = parse(&format!("{NODE}{ARCHIVE}"), &[("STRATA_ARCHIVE_BUCKET", "2024")]).expect("a bucket may be all digits");
         assert_eq!(config.archive.expect("there is a section").bucket, "2024");

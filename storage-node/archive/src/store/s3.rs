@@ -245,3 +245,6 @@ async fn list(client: &Client, bucket: &str, prefix: String, after: Option<Strin
 fn not_s3(what: &str) -> ObjectError {
     ObjectError::new(ErrorClass::NotS3, format!("{what}: the response is not from an S3 store"))
 }
+
+#[cfg(test)]
+mod tests;
