@@ -161,7 +161,7 @@ first-format: ## Copy data of record format 1 into today's node: `make first-for
 	@e2e/first-format/run "$(OLD_NODE)" "$(CARGO_TARGET_DIR)/debug"
 
 .PHONY: stores
-stores: ## The archive's scenarios against MinIO and SeaweedFS; needs micromamba. `make stores STORES=minio ONLY=restore::`
+stores: ## The archive's scenarios against MinIO and SeaweedFS (needs micromamba), or imitations: `make stores STORES="gcs r2 no-crc32" ONLY=restore::`
 	@e2e/needs build scenarios
 	@e2e/cached e2e/stores/run $(ONLY)
 

@@ -7,7 +7,7 @@ use crate::{
         object_store::ObjectStore,
         ports::Ports,
         process::{Options, ProcessCluster, test_folder},
-        s3_proxy::S3Proxy,
+        s3_proxy::{Habits, S3Proxy},
     },
     say::say,
     workload::{
@@ -46,9 +46,17 @@ pub struct Ground {
 impl Ground {
     /// Starts the server and the proxy before it. `seed` only spreads the search for ports.
     pub async fn start(seed: u64) -> Result<Ground, Failure> {
+        Ground::with_habits(seed, Habits::chosen()?).await
+    }
+
+    /// As [`Ground::start`], with these habits instead of those that `STRATA_S3_HABITS` names.
+    pub async fn with_habits(seed: u64, habits: Option<Habits>) -> Result<Ground, Failure> {
         let mut ports = Ports::reserve(seed)?;
         let store = ObjectStore::start(&test_folder()?, ports.take()).await?;
-        let proxy = S3Proxy::start(ports.take(), store.port(), None).await?;
+        let proxy = match habits {
+            Some(habits) => S3Proxy::imitating(&mut ports, &store, habits).await?,
+            None => S3Proxy::start(ports.take(), store.port(), None).await?,
+        };
         Ok(Ground { proxy, store, _ports: ports })
     }
 }
@@ -64,7 +72,7 @@ pub fn play(name: &'static str, options: Options, body: impl AsyncFn(&mut Scene)
 }
 
 /// Plays a scenario on a cluster that archives below `scenario/archive`, into a bucket of its own. Where the machine has no S3 server and can
-/// build none, it is skipped, and says so.
+/// build none, it is skipped, and says so; under `make stores` it fails.
 pub fn play_archived(
     name: &'static str,
     options: Options,
@@ -81,7 +89,7 @@ pub fn play_archived(
         played.map_err(|failure| failure.and(&scene.cluster.autopsy()).and(&ground.store.keep()))
     });
     match played {
-        Err(Failure::Lacking(what)) if what.contains("versitygw") => {
+        Err(Failure::Lacking(what)) if what.contains("versitygw") && Habits::chosen()?.is_none() => {
             say(format!("skipped: {name}: {what}"));
             Ok(())
         }

@@ -3,8 +3,11 @@
 //! Requests are understood as far as counting needs: HTTP/1.1, whose bodies have a length. Bytes pass unchanged, signatures too, because
 //! the host that a client signs is the proxy's own.
 
-use super::wait;
+mod habits;
+
+use super::{object_store::ObjectStore, ports::Ports, wait};
 use crate::failure::Failure;
+pub use habits::Habits;
 use std::{
     collections::BTreeMap,
     io,
@@ -110,7 +113,7 @@ pub struct S3Proxy {
     port: u16,
     mode: watch::Sender<Mode>,
     shared: Arc<Shared>,
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
 }
 
 impl S3Proxy {
@@ -131,7 +134,16 @@ impl S3Proxy {
         });
         let mut tasks = JoinSet::new();
         tasks.spawn(accept(listener, modes, shared.clone()));
-        Ok(S3Proxy { port, mode, shared, _tasks: tasks })
+        Ok(S3Proxy { port, mode, shared, tasks })
+    }
+
+    /// Starts a proxy behind which a versitygw has the habits of another store. It takes two ports.
+    pub async fn imitating(ports: &mut Ports, store: &ObjectStore, habits: Habits) -> Result<S3Proxy, Failure> {
+        let inner = ports.take();
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, inner)).await.map_err(Failure::of(format!("listen on port {inner}")))?;
+        let mut proxy = S3Proxy::start(ports.take(), inner, None).await?;
+        proxy.tasks.spawn(habits::imitate(listener, habits, store.port(), store.object("")));
+        Ok(proxy)
     }
 
     /// Where it listens.
@@ -382,7 +394,6 @@ fn range_bytes(range: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::ports::Ports;
 
     /// A server that answers every read of bytes with so many of them.
     async fn serve_bytes(listener: TcpListener, answer: Vec<u8>) {

@@ -2,6 +2,7 @@
 
 mod archived;
 mod copies;
+mod habits;
 mod inputs;
 mod salvage;
 mod splits;

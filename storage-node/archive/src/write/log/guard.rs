@@ -271,3 +271,25 @@ impl Guard {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_that_start_together_use_every_turn_of_a_store_that_takes_one_heartbeat_a_second() {
+        let mut guards: Vec<Guard> = std::iter::repeat_with(Guard::default).take(30).collect();
+        let mut free_ms = 0;
+        for now_ms in (0..31_000_u64).step_by(100) {
+            for guard in guards.iter_mut().filter(|guard| !guard.has_written && guard.beat_backoff.is_due(now_ms)) {
+                if now_ms < free_ms {
+                    guard.beat_written(now_ms, Err(ObjectError::new(ErrorClass::Throttled, "too often"))).expect_err("it is reported");
+                } else {
+                    guard.beat_written(now_ms, Ok(Response::Done)).expect("it is stored");
+                    free_ms = now_ms + 1_000;
+                }
+            }
+        }
+        assert_eq!(guards.iter().filter(|guard| guard.has_written).count(), 30);
+    }
+}
