@@ -72,6 +72,19 @@ fn examples_are_what_the_types_say() {
     assert_eq!(kinds.len(), 7, "there is an example of every kind, and a Secret: {kinds:?}");
 }
 
+#[test]
+fn cpu_and_memory_may_be_integers() {
+    let read = |text: &str| serde_json::from_str::<strata_crds::Amounts>(text).expect("they are amounts");
+    assert_eq!(read(r#"{"cpu": 2, "memory": 8589934592}"#), read(r#"{"cpu": "2", "memory": "8589934592"}"#));
+    let (_, definition) = definitions().into_iter().find(|(name, _)| *name == "kvclusters").expect("it is defined");
+    let definition = serde_json::to_value(definition).expect("a definition is JSON");
+    let spec = &definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    for (bound, name) in [("requests", "cpu"), ("requests", "memory"), ("limits", "cpu"), ("limits", "memory")] {
+        let field = &spec["properties"]["resources"]["properties"][bound]["properties"][name];
+        assert!(field["x-kubernetes-int-or-string"] == true && field["type"].is_null(), "{field}");
+    }
+}
+
 /// Every message of every rule in a definition.
 fn messages(value: &Value, out: &mut Vec<String>) {
     match value {

@@ -60,6 +60,8 @@ const STORIES: &[&str] = &[
     "documented_examples_are_valid",
     "tenants_share_an_operator_and_no_identity",
     "objects_of_others_are_named_and_left_alone",
+    "prepared_objects_are_used_and_orphans_adopted",
+    "a_missing_default_storage_class_is_named_and_repaired",
     "an_idle_cluster_leaves_the_api_server_alone",
     "both_ports_serve_what_the_other_wrote",
     "the_leader_pod_is_killed_under_load",
@@ -105,6 +107,10 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "documented_examples_are_valid" => examples::documented_examples_are_valid(world).await,
         "tenants_share_an_operator_and_no_identity" => tenants::tenants_share_an_operator_and_no_identity(world).await,
         "objects_of_others_are_named_and_left_alone" => neighbours::objects_of_others_are_named_and_left_alone(world).await,
+        "prepared_objects_are_used_and_orphans_adopted" => neighbours::prepared_objects_are_used_and_orphans_adopted(world).await,
+        "a_missing_default_storage_class_is_named_and_repaired" => {
+            install::a_missing_default_storage_class_is_named_and_repaired(world).await
+        }
         "an_idle_cluster_leaves_the_api_server_alone" => neighbours::an_idle_cluster_leaves_the_api_server_alone(world).await,
         "both_ports_serve_what_the_other_wrote" => serving::both_ports_serve_what_the_other_wrote(world).await,
         "the_leader_pod_is_killed_under_load" => faults::the_leader_pod_is_killed_under_load(world).await,

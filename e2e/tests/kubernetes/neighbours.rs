@@ -1,6 +1,7 @@
 //! The operator shares its namespace and its API server with others.
 
 use crate::world::World;
+use k8s_openapi::api::{core::v1::Secret, policy::v1::PodDisruptionBudget};
 use serde_json::{Value, json};
 use std::time::Duration;
 use strata_crds::KVClusterStatus;
@@ -51,8 +52,8 @@ pub async fn objects_of_others_are_named_and_left_alone(world: &mut World) -> Re
     let before = objects(world, THEIRS).await?;
     world.kube.apply(&billing()).await?;
     cluster.until(DEADLINE, "names the conflict", |status| names_conflict(status, "ConfigMap billing-operator-state")).await?;
-    // The status names only the first ones; the last one is found only if all were.
-    let more = format!("{} more", names.len() - 8);
+    // The status names only the first ones; the last one is found only if all were. The ServiceAccount is no conflict.
+    let more = format!("{} more", names.len() - 8 - 1);
     cluster.until(DEADLINE, "counts every conflict", |status| names_conflict(status, &more)).await?;
     Failure::unless(objects(world, "strata.dev/cluster=billing").await?.is_empty(), || "the cluster has created objects".to_owned())?;
     cluster.delete().await?;
@@ -76,6 +77,55 @@ pub async fn objects_of_others_are_named_and_left_alone(world: &mut World) -> Re
     world.kube.delete(&["service/billing"]).await?;
     cluster.until(DEADLINE, "has its Service again", |status| (!is_named(status)).then_some(()).ok_or("it is named".to_owned())).await?;
     world.remove(&cluster).await
+}
+
+pub async fn prepared_objects_are_used_and_orphans_adopted(world: &mut World) -> Result<(), Failure> {
+    let claim = |zone: &str| {
+        let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
+        json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": format!("data-prepared-{zone}-0")}, "spec": spec})
+    };
+    let account = json!({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "prepared-nodes"}});
+    world.kube.apply(&json!({"apiVersion": "v1", "kind": "List", "items": [account, claim("a"), claim("b")]}).to_string()).await?;
+    let prepared = ["serviceaccount/prepared-nodes", "pvc/data-prepared-a-0", "pvc/data-prepared-b-0"];
+    let columns = "--output=custom-columns=:metadata.uid,:metadata.labels,:metadata.ownerReferences,:metadata.deletionTimestamp";
+    let get = [&["get", columns][..], &prepared[..]].concat();
+    let before = world.kube.kubectl(&get).await?;
+
+    // Quantities may be numbers, as in a pod.
+    let resources = "  resources: {requests: {cpu: 10m, memory: 536870912}, limits: {cpu: 2}}\n";
+    let cluster = world.declare("prepared", resources).await?;
+    adopt_orphans(world, &cluster, &manifest("prepared", resources)).await?;
+
+    cluster.delete().await?;
+    let after = world.kube.kubectl(&get).await?;
+    Failure::unless(after == before, || format!("{before}\nbecame\n{after}"))?;
+    world.kube.delete(&prepared).await?;
+    world.kube.delete(&[KINDS, "--selector", "strata.dev/cluster=prepared"]).await?;
+    world.lab.recycle().await
+}
+
+/// The operator may delete neither budgets nor Secrets, so the API server does not let it change their owners. It must still update them.
+async fn adopt_orphans(world: &World, cluster: &Cluster, declared: &str) -> Result<(), Failure> {
+    let (name, kube) = (cluster.name.as_str(), &world.kube);
+    let incarnation = cluster.status().await?.incarnation;
+    kube.delete(&["kvcluster", name, "--cascade=orphan"]).await?;
+    kube.patch("poddisruptionbudget", name, r#"{"spec": {"maxUnavailable": 3}}"#).await?;
+    kube.apply(declared).await?;
+    let is_corrected = |budget: &PodDisruptionBudget| {
+        let spec = json!(budget.spec);
+        if spec["maxUnavailable"] == 1 { Ok(()) } else { Err(spec.to_string()) }
+    };
+    kube.until(name, DEADLINE, "the orphaned budget is updated", is_corrected).await?;
+    let adopted = cluster.until_ready().await?.incarnation;
+    Failure::unless(adopted == incarnation, || format!("incarnation {incarnation:?} became {adopted:?}"))?;
+
+    let certificates = format!("{name}-certificates");
+    let old = kube.find::<Secret>(&certificates).await?.and_then(|secret| secret.data);
+    kube.delete(&["secret", &format!("{name}-authority")]).await?;
+    // After an edit, the operator reads its Secrets at once.
+    kube.patch("kvcluster", name, r#"{"spec": {"update": {"leaderDrainTimeout": "59s"}}}"#).await?;
+    let is_renewed = |secret: &Secret| if secret.data == old { Err("they are unchanged".to_owned()) } else { Ok(()) };
+    kube.until(&certificates, DEADLINE, "the orphaned certificates are updated", is_renewed).await
 }
 
 fn names_conflict(status: &KVClusterStatus, words: &str) -> Result<(), String> {

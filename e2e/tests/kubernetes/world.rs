@@ -160,6 +160,12 @@ impl World {
         self.lab.recycle().await
     }
 
+    /// Sets whether the lab's StorageClass is the default one. Claims that have a class keep it.
+    pub async fn set_default_class(&self, is_default: bool) -> Result<(), Failure> {
+        let annotation = format!("storageclass.kubernetes.io/is-default-class={is_default}");
+        self.kube.kubectl(&["annotate", "--overwrite", "storageclass", "local-nvme", &annotation]).await.map(drop)
+    }
+
     /// After a failure: nothing of any cluster stays. What goes wrong here shows in the next story.
     pub async fn start_over(&self) {
         // A scenario that is cut off does not release what it holds.
@@ -172,7 +178,10 @@ impl World {
             drop(self.lab.release(&format!("{machine}.kubelet")).await);
             drop(self.kube.kubectl(&["uncordon", machine]).await);
         }
+        drop(self.set_default_class(true).await);
         drop(self.kube.delete(&["kvcluster", "--all"]).await);
+        // Orphans would keep their pods, and those their claims.
+        drop(self.kube.delete(&["statefulsets,poddisruptionbudgets", "--selector", "strata.dev/cluster"]).await);
         drop(self.kube.delete(&["persistentvolumeclaims", "--all"]).await);
         drop(self.lab.recycle().await);
     }

@@ -77,6 +77,23 @@ fn a_service_account_that_the_spec_names_is_the_users() {
 }
 
 #[test]
+fn a_pod_on_a_prepared_claim_stays_until_its_replicas_have_moved() {
+    let mut seen = serving();
+    // The operator does not see claims without the cluster's label.
+    seen.claims.clear();
+    seen.cluster.spec.nodes = 2;
+    let stays = |seen: &Observation| strata_operator::places::places(seen).iter().any(|place| place.pod == "orders-c-0");
+    assert!(stays(&seen));
+    seen.pods.remove("orders-c-0");
+    assert!(stays(&seen), "its StatefulSet creates it again");
+    let store = seen.reports["orders-c-0"].store;
+    for replica in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
+        replica.members.retain(|member| member.store != store);
+    }
+    assert!(!stays(&seen));
+}
+
+#[test]
 fn a_secret_of_somebody_else_is_not_replaced_by_new_certificates() {
     let mut seen = serving();
     seen.secrets.authority = None;
