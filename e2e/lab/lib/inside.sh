@@ -214,9 +214,21 @@ CONFIG
   kubernetes cluster.local in-addr.arpa {
     kubeconfig $kubeconfig lab
     pods insecure
-    ttl 1
+    ttl 30
   }
+  cache 30
 }
+CONFIG
+  # Nothing is exempt: the lab's own components are processes, not pods.
+  cat >admission.yaml <<CONFIG
+apiVersion: apiserver.config.k8s.io/v1
+kind: AdmissionConfiguration
+plugins:
+  - name: PodSecurity
+    configuration:
+      apiVersion: pod-security.admission.config.k8s.io/v1
+      kind: PodSecurityConfiguration
+      defaults: {enforce: restricted, enforce-version: latest}
 CONFIG
 }
 
@@ -238,7 +250,8 @@ component() {
         --service-cluster-ip-range 10.96.0.0/16 --service-account-issuer https://kubernetes.default.svc \
         --service-account-key-file pki/accounts.pub --service-account-signing-key-file pki/accounts.key \
         --token-auth-file pki/tokens.csv --authorization-mode Node,RBAC \
-        --enable-admission-plugins NodeRestriction --allow-privileged=true \
+        --enable-admission-plugins NodeRestriction,OwnerReferencesPermissionEnforcement \
+        --admission-control-config-file "$run/admission.yaml" --allow-privileged=true \
         --kubelet-preferred-address-types InternalIP --profiling=false
       ;;
     kube-controller-manager)

@@ -35,7 +35,10 @@ spec:
             - {{name: credentials, mountPath: /credentials}}
             - {{name: work, mountPath: /work}}
             - {{name: rows, mountPath: /rows}}
+          securityContext: {{allowPrivilegeEscalation: false, capabilities: {{drop: [ALL]}}}}
       securityContext:
+        runAsNonRoot: true
+        seccompProfile: {{type: RuntimeDefault}}
         fsGroup: 65532
       volumes:
         - name: credentials

@@ -13,6 +13,7 @@ mod drains;
 mod examples;
 mod faults;
 mod install;
+mod limit_range;
 mod load;
 mod lost_disks;
 mod machines;
@@ -79,6 +80,7 @@ const STORIES: &[&str] = &[
     "an_image_that_does_not_exist_is_corrected",
     "volumes_grow_while_clients_write",
     "the_operator_is_killed_in_mid_creation",
+    "a_cluster_starts_within_a_limit_range",
     "everything_is_lost_but_the_bucket",
     "an_archive_is_added_under_load_and_restored",
     "a_new_archive_begins_under_load_and_is_restored",
@@ -138,6 +140,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "the_plugin_shows_a_cluster_and_backs_it_up" => plugin::the_plugin_shows_a_cluster_and_backs_it_up(world).await,
         "volumes_grow_while_clients_write" => corrected::volumes_grow_while_clients_write(world).await,
         "the_operator_is_killed_in_mid_creation" => operator::the_operator_is_killed_in_mid_creation(world).await,
+        "a_cluster_starts_within_a_limit_range" => limit_range::a_cluster_starts_within_a_limit_range(world).await,
         "everything_is_lost_but_the_bucket" => bucket::everything_is_lost_but_the_bucket(world).await,
         "a_new_archive_begins_under_load_and_is_restored" => bucket::a_new_archive_begins_under_load_and_is_restored(world).await,
         "an_archive_is_added_under_load_and_restored" => bucket::an_archive_is_added_under_load_and_restored(world).await,

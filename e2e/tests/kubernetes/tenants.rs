@@ -68,7 +68,6 @@ async fn set_up(world: &World) -> Result<Ward, Failure> {
     for namespace in ["operators", "red", "blue"] {
         kubectl(world, &format!("create namespace {namespace}")).await?;
     }
-    kubectl(world, "label namespace operators red pod-security.kubernetes.io/enforce=restricted").await?;
     install::install_another("operators", &fixtures.join("values.yaml")).await?;
     for namespace in ["red", "blue"] {
         kubectl(world, &format!("-n {namespace} create serviceaccount archive")).await?;

@@ -199,6 +199,27 @@ fn an_unused_restore_keeps_its_target_for_a_day() {
 }
 
 #[test]
+fn a_restore_keeps_the_time_that_it_names_while_it_waits_for_a_cluster() {
+    let mut waiting = Restoring::to("{type: Time, time: '1970-01-01T00:00:09Z'}");
+    waiting.pass(80, None);
+    assert_eq!(waiting.pass(100, None).phase, JobPhase::Pending);
+    check(&waiting.beside_its_source(), &[], &["KVRestore back keeps its target for a cluster"]);
+}
+
+#[test]
+fn a_restore_keeps_the_backup_that_it_names_while_it_waits_for_a_cluster() {
+    let mut waiting = Restoring::to("{type: Latest}");
+    waiting.pass(80, None);
+    let mut seen = waiting.beside_its_source();
+    seen.restores[0].spec.target = yaml("{type: Backup, backup: monday}");
+    let record = RecordedBackup { name: "monday".to_owned(), time_millis: 7, namespace_uid: seen.namespace_uid.clone() };
+    reports(&mut seen).for_each(|archive| archive.backups = vec![record.clone()]);
+    check(&seen, &[], &["KVRestore back keeps its target for a cluster"]);
+    seen.restores[0].status.get_or_insert_default().phase = JobPhase::Complete;
+    check(&seen, &["release monday", "trim 90"], &[]);
+}
+
+#[test]
 fn a_restore_that_is_used_later_plans_again() {
     let (mut latest, starting) = (Restoring::to("{type: Latest}"), cluster(""));
     assert!(latest.pass(80, None).plan.is_some());

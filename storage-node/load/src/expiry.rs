@@ -260,6 +260,17 @@ mod tests {
     }
 
     #[test]
+    fn a_number_that_stands_for_never_is_no_expiry() {
+        for written in ["999999999999", "9999999999999", "9007199254740991", "9223372036854775807", "18446744073709551615"] {
+            for unit in [None, Some(Unit::Seconds)] {
+                assert_eq!(unix_ms(&text(written), unit), Ok(None), "{written}");
+            }
+        }
+        assert_eq!(unix_ms(&text("9999999999"), None), Ok(Some(9_999_999_999_000)));
+        assert!(unix_ms(&text("1893456000000"), Some(Unit::Seconds)).is_err());
+    }
+
+    #[test]
     fn a_missing_time_is_no_expiry() {
         for written in ["", "NaN", "NaT", "NULL", "NA", "\\N"] {
             assert_eq!((ttl_ms(&text(written), None), unix_ms(&text(written), None)), (Ok(None), Ok(None)), "{written}");
