@@ -1,4 +1,4 @@
-//! A change that restarts every pod, one at a time.
+//! A change that restarts every pod, one at a time, while clients resolve the names of pods through a DNS cache of 30 s.
 
 use crate::world::World;
 use redis::cluster::ClusterClient;
@@ -17,6 +17,7 @@ use strata_e2e::{
         wait,
     },
     say::say,
+    workload::patient::PatientClients,
 };
 use tokio::task::JoinSet;
 
@@ -33,10 +34,15 @@ pub async fn a_changed_setting_rolls_through_without_a_failed_request(world: &mu
     let cluster = world.cluster().await?;
     let load = world.load(&cluster).await?;
     let clients = RetryingClients::start(&cluster).await?;
+    let patient = PatientClients::start(&Arc::new(cluster.service()));
     load.until_acknowledged(200).await?;
     let before: Vec<_> = cluster.pods().await?.into_iter().map(|pod| pod.metadata.uid).collect();
     world.kube.apply(&manifest(&cluster.name, "  limits:\n    connections: 5000\n")).await?;
-    cluster.until(ROLLOUT_DEADLINE, "has begun to roll", |status| status.update.clone().map(drop).ok_or("not yet".to_owned())).await?;
+    let has_begun = |status: &KVClusterStatus| match &status.update {
+        Some(update) if update.done == 1 => Ok(()),
+        update => Err(format!("{update:?}")),
+    };
+    cluster.until(ROLLOUT_DEADLINE, "has begun to roll", has_begun).await?;
     load.turn_page();
     let has_rolled = |status: &KVClusterStatus| status.update.as_ref().map_or(Ok(()), |update| Err(format!("{update:?}")));
     cluster.until(ROLLOUT_DEADLINE, "has rolled", has_rolled).await?;
@@ -44,6 +50,9 @@ pub async fn a_changed_setting_rolls_through_without_a_failed_request(world: &mu
     let kept = cluster.pods().await?.into_iter().filter(|pod| before.contains(&pod.metadata.uid)).count();
     Failure::unless(kept == 0, || format!("{kept} pods were not made anew"))?;
     clients.finish().await?;
+    let done = patient.finish().await?;
+    say(format!("clients of the Service: {} requests served, {} attempts repeated", done.served, done.repeated));
+    Failure::unless(done.failed.is_empty() && done.served > 0, || format!("requests through the Service failed: {:?}", done.failed))?;
     world.judge(&cluster, load).await
 }
 

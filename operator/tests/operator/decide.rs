@@ -52,6 +52,7 @@
 //! An answer ends at an empty line, a comment or a command; a sentence never follows one directly. Stores are called a1, b1, …: hexadecimal ids, shown without leading zeros. Objects are shown by kind and name.
 //! `UPDATE=1 cargo test -p strata-operator` records the answers anew.
 
+mod dns;
 mod kubernetes;
 mod nodes;
 mod standby;
@@ -126,7 +127,8 @@ impl World {
     fn new() -> World {
         let cluster: KVCluster = serde_yaml_ng::from_str(
             "{apiVersion: strata.dev/v1alpha1, kind: KVCluster, metadata: {name: orders, namespace: shop, uid: the-uid, generation: 1},
-              spec: {version: 0.1.0, featureLevel: 1, nodes: 3, zones: [a, b, c], shards: 2, storage: {size: 1Gi}}}",
+              spec: {version: 0.1.0, featureLevel: 1, nodes: 3, zones: [a, b, c], shards: 2, storage: {size: 1Gi},
+                     balance: {leaders: {dnsDelay: 1ms}}}}",
         )
         .expect("the fixture is a KVCluster");
         let seen = Observation {

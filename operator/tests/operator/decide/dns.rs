@@ -1,0 +1,53 @@
+//! Clients may resolve the name of a restarted pod to its old address for a while.
+
+use super::{seen_after, yaml};
+use strata_node_api::OrderKind;
+use strata_operator::{decide::decide, decision::Act, observation::Observation};
+
+/// A cluster with the default delay. The node of `orders-a-0` has run for so long and leads nothing, and the others are old.
+fn restarted(shards: usize, uptime_millis: u64, more: &str) -> Observation {
+    let mut script = format!("cluster with {shards} shards\npod orders-a-0 holds a1\npod orders-b-0 holds b1\npod orders-c-0 holds c1\n");
+    script += &"> pass\n".repeat(6);
+    script.extend((0..shards).map(|shard| format!("shard {shard} led by {}\n", ["b1", "c1"][shard % 2])));
+    let mut seen = seen_after(&(script + more));
+    seen.cluster.spec.balance = yaml("{}");
+    for (pod, report) in &mut seen.reports {
+        report.uptime_millis = if pod == "orders-a-0" { uptime_millis } else { 600_000 };
+    }
+    seen
+}
+
+fn orders(seen: &Observation) -> Vec<OrderKind> {
+    decide(seen).acts.into_iter().filter_map(|act| if let Act::Order { order, .. } = act { Some(order.order) } else { None }).collect()
+}
+
+#[test]
+fn a_restarted_pod_gets_leaders_after_the_dns_delay() {
+    let longer = "{leaders: {dnsDelay: 1m}}";
+    for (balance, uptime_millis, expected) in [("{}", 34_999, false), ("{}", 35_000, true), (longer, 59_999, false), (longer, 60_000, true)]
+    {
+        let mut seen = restarted(12, uptime_millis, "");
+        seen.cluster.spec.balance = yaml(balance);
+        let transfers = orders(&seen).iter().any(|order| matches!(order, OrderKind::TransferLeader { .. }));
+        assert_eq!(transfers, expected, "{balance} after {uptime_millis} ms");
+    }
+}
+
+#[test]
+fn a_rollout_goes_on_after_the_dns_delay() {
+    for (uptime_millis, expected) in [(34_999, false), (35_000, true)] {
+        let seen = restarted(2, uptime_millis, "pod orders-b-0 outdated");
+        assert_eq!(orders(&seen).iter().any(|order| matches!(order, OrderKind::EvictLeaders { .. })), expected, "after {uptime_millis} ms");
+        let blocked_by = decide(&seen).status.update.expect("a pod is outdated").blocked_by.concat();
+        assert_eq!(blocked_by.contains("orders-a-0") && blocked_by.contains("dnsDelay"), !expected, "{blocked_by}");
+    }
+}
+
+#[test]
+fn a_drain_goes_on_after_the_dns_delay() {
+    for (uptime_millis, expected) in [(34_999, true), (35_000, false)] {
+        let acts = decide(&restarted(2, uptime_millis, "")).acts;
+        let closes = acts.iter().any(|act| matches!(act, Act::Apply(object) if object.data["spec"]["maxUnavailable"] == 0));
+        assert_eq!(closes, expected, "after {uptime_millis} ms");
+    }
+}
