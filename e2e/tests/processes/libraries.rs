@@ -5,7 +5,10 @@
 //!
 //! `make clients` also runs applications with large payloads or a client-side cache. Each takes the plain port of a node, checks its own results once, and exits with 0 if they are right.
 
-use crate::{clients::python_with_redis, serving::all_keys};
+use crate::{
+    clients::python_with_redis,
+    serving::{all_keys, followers},
+};
 use futures_util::StreamExt;
 use redis::{RedisResult, cmd};
 use std::{
@@ -17,7 +20,7 @@ use std::{
 };
 use strata_e2e::{
     failure::Failure,
-    harness::{child::Ward, process::Options, wait},
+    harness::{child::Ward, process::Options, standalone::StandaloneNode, wait},
     place::home,
     say::say,
     scene::play,
@@ -29,7 +32,9 @@ use tokio::{
 };
 
 const RUST: &str = "redis-rs";
-const PROGRAMS: [&str; 6] = ["redis-py", "redis-py-cluster", "redis-py-asyncio", "go-redis", "jedis", "ioredis"];
+const PROGRAMS: [&str; 7] = ["redis-py", "redis-py-cluster", "redis-py-asyncio", "go-redis", "jedis", "lettuce", "ioredis"];
+/// Each takes a cluster port, and reads one key with the option for replicas that the clients guide names.
+const READERS: [&str; 4] = ["redis-py-reads", "go-redis-reads", "ioredis-reads", "lettuce-reads"];
 const APPLICATIONS: [&str; 5] = ["redis-py-pipeline", "node-redis-cache", "celery", "bullmq", "sidekiq"];
 /// Longer than the applications' own deadlines, so that they can say what they were waiting for.
 const APPLICATION_DEADLINE: Duration = Duration::from_secs(90);
@@ -132,7 +137,7 @@ fn redis_py_scans_every_key_or_fails() -> Result<(), Failure> {
         return Ok(());
     };
     let words = [PathBuf::from(python), home().join("clients/redis-py/scans.py")];
-    scan_while_leaders_change("redis_py_scans_every_key_or_fails", "redis-py", &words)
+    scan_while_leaders_change("redis_py_scans_every_key_or_fails", "redis-py", &words, 6)
 }
 
 #[test]
@@ -142,12 +147,25 @@ fn go_redis_scans_and_counts_every_key_or_fails() -> Result<(), Failure> {
         return Ok(());
     };
     let words = [Path::new(&folder).join("go-redis-scans")];
-    scan_while_leaders_change("go_redis_scans_and_counts_every_key_or_fails", "go-redis", &words)
+    scan_while_leaders_change("go_redis_scans_and_counts_every_key_or_fails", "go-redis", &words, 6)
+}
+
+#[test]
+fn lettuce_scans_and_counts_every_key_or_fails() -> Result<(), Failure> {
+    let Some(folder) = std::env::var_os("STRATA_CLIENTS") else {
+        say("skipped: lettuce_scans_and_counts_every_key_or_fails: only `make clients` installs Lettuce");
+        return Ok(());
+    };
+    let words = [Path::new(&folder).join("lettuce-scans")];
+    // With one shard, Lettuce sees two replicas, which it does not ask.
+    [6, 1]
+        .into_iter()
+        .try_for_each(|shards| scan_while_leaders_change("lettuce_scans_and_counts_every_key_or_fails", "lettuce", &words, shards))
 }
 
 /// `words` start a program that also takes a cluster port and the number of keys.
-fn scan_while_leaders_change(scenario: &'static str, client: &'static str, words: &[PathBuf]) -> Result<(), Failure> {
-    play(scenario, Options::three_nodes(6), async |scene| {
+fn scan_while_leaders_change(scenario: &'static str, client: &'static str, words: &[PathBuf], shards: u16) -> Result<(), Failure> {
+    play(scenario, Options::three_nodes(shards), async |scene| {
         let (cluster, rounds, mut clients) = (&mut scene.cluster, Rounds::default(), JoinSet::new());
         all_keys::fill(cluster).await?;
         cluster.spread_leaders().await?;
@@ -218,4 +236,38 @@ fn applications_work_through_a_follower() -> Result<(), Failure> {
         }
         Ok(())
     })
+}
+
+#[test]
+fn cluster_clients_read_from_followers() -> Result<(), Failure> {
+    let Some(folder) = std::env::var_os("STRATA_CLIENTS") else {
+        say("skipped: cluster_clients_read_from_followers: only `make clients` installs the clients");
+        return Ok(());
+    };
+    // With three shards no replica is announced, and the same options must fall back to the leader.
+    [1, 3].into_iter().try_for_each(|shards| {
+        play("cluster_clients_read_from_followers", Options::three_nodes(shards), async |scene| {
+            let cluster = &scene.cluster;
+            followers::write_hot_key(cluster).await?;
+            for name in READERS {
+                let log = cluster.folder().join(format!("{name}.log"));
+                run_application(&Path::new(&folder).join(name), cluster.ports(0).cluster, &log).await?;
+                if shards == 1 {
+                    followers::expect_followers_served(cluster, name).await?;
+                }
+            }
+            Ok(())
+        })
+    })
+}
+
+#[tokio::test]
+async fn jedis_reads_the_change_stream() -> Result<(), Failure> {
+    let Some(programs) = std::env::var_os("STRATA_CLIENTS") else {
+        say("skipped: jedis_reads_the_change_stream: only `make clients` installs Jedis");
+        return Ok(());
+    };
+    let folder = tempfile::tempdir().map_err(Failure::of("make a folder"))?;
+    let node = StandaloneNode::start(folder.path(), "--changes").await?;
+    run_application(&Path::new(&programs).join("jedis-changes"), node.port, &folder.path().join("jedis.log")).await
 }

@@ -1,6 +1,7 @@
 //! Clusters in health: both doors, every node, every shard.
 
 pub mod all_keys;
+pub mod followers;
 mod read_order;
 
 use futures_util::{StreamExt, TryStreamExt, stream};

@@ -2,6 +2,7 @@
 
 use super::{DEADLINE, entries, expect_lost, position, read_all};
 use futures_util::future::try_join_all;
+use std::collections::BTreeSet;
 use strata_e2e::{
     failure::Failure,
     harness::{resp::Connection, standalone::StandaloneNode, wait},
@@ -93,6 +94,16 @@ async fn a_position_outlives_a_crash_and_a_start_without_the_flag_but_not_the_en
     let (mut client, _node) = start(&folder, "--changes").await?;
     client.expect("SET d 4", "OK").await?;
     expect_lost(&mut client, &after[2].id, &["d"]).await
+}
+
+#[tokio::test]
+async fn the_position_comes_with_every_field_of_an_ordinary_stream() -> Result<(), Failure> {
+    let folder = folder()?;
+    let (mut client, _node) = start(&folder, "--changes").await?;
+    let replies = client.run(&["XADD ordinary * a 1", "XINFO STREAM ordinary", "XINFO STREAM __changes__"]).await?;
+    let fields = |reply: usize| replies[reply].items().iter().step_by(2).map(ToString::to_string).collect::<BTreeSet<_>>();
+    assert_eq!(fields(2), fields(1));
+    Ok(())
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 use super::*;
 use strata_base::{Epoch, ShardId, TableId};
 use strata_kv::command::scan::Cursor;
-use strata_node_api::{Catalog, Table, TableState};
+use strata_node_api::{Catalog, NodeAddress, Table, TableState};
 
 const SECOND: u64 = 1_000_000;
 
@@ -19,6 +19,26 @@ impl Cluster {
         cluster.elect(leaders);
         cluster.now += 100 * SECOND;
         cluster
+    }
+
+    /// The routes list the nodes, and no shard yet.
+    fn of_four_nodes() -> Cluster {
+        let mut cluster = Cluster::default();
+        cluster.routes.set_nodes(&[0, 1, 2, 3].map(|node| {
+            let (zone, peer, client_host) = Default::default();
+            NodeAddress { store: StoreId(node), zone, peer, client_host, plain_port: 1, cluster_port: 2 }
+        }));
+        cluster
+    }
+
+    /// Whether a client that sent CLUSTER NODES before an election is served after one refusal.
+    fn admits_retry_after(&mut self, leaders: &str) -> bool {
+        let mut client = self.connect("a");
+        self.tell(0, &mut client, Told::AllNodes);
+        self.elect(leaders);
+        self.now += 100 * SECOND;
+        self.tell(0, &mut client, Told::ToReload);
+        self.admits(0, &mut client)
     }
 
     /// A digit for the leader of each shard, or `-` for none. Twice as many split every shard.
@@ -308,6 +328,40 @@ fn a_former_primary_answers_only_clients_that_ask_every_node() {
             assert_eq!([0, 1, 2].map(|node| cluster.node(node).is_mistaken_for_primary(&client, is_flush)), expected);
         }
         cluster.tell_host(2, "a", Told::AllNodes);
+    }
+}
+
+#[test]
+fn lettuce_is_refused_until_its_map_has_every_primary() {
+    for has_restarted in [false, true] {
+        let mut cluster = Cluster::steady("0");
+        let mut client = cluster.connect("a");
+        client.set_library(b"Lettuce");
+        cluster.tell(0, &mut client.clone(), Told::AllNodes);
+        assert!(cluster.admits(0, &mut client));
+        if has_restarted {
+            cluster.nodes[0] = Coverage::default();
+        }
+        cluster.elect("1");
+        for _ in 0..3 {
+            cluster.now += 100 * SECOND;
+            assert!(!cluster.admits(0, &mut client), "it takes node 1 for a replica");
+            cluster.tell(0, &mut client, Told::ToReload);
+        }
+        cluster.tell(0, &mut client.clone(), Told::AllNodes);
+        assert!(!cluster.admits(0, &mut client), "the round may have begun before the refresh");
+        cluster.now += limits::SETTLE_MICROS;
+        cluster.tell(0, &mut client.clone(), Told::AllNodes);
+        assert!(cluster.admits(1, &mut client));
+    }
+}
+
+#[test]
+fn cluster_nodes_omits_an_idle_node_only_if_it_may_be_a_replica() {
+    for (before, after, is_asked) in [("0122", "0123", true), ("01", "03", false)] {
+        let mut cluster = Cluster::of_four_nodes();
+        cluster.elect(before);
+        assert_eq!(cluster.admits_retry_after(after), is_asked, "{before}");
     }
 }
 
