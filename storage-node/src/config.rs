@@ -484,6 +484,13 @@ mod tests {
     }
 
     #[test]
+    fn a_compaction_rate_has_a_minimum() {
+        parse(&format!("{MINIMAL}[limits]\ncompaction_bytes_per_second = 1_000_000\n"), &[]).expect("a KVCluster may state 1M");
+        let refusal = parse(MINIMAL, &[("STRATA_LIMITS_COMPACTION_BYTES_PER_SECOND", "80")]).expect_err("must be refused").to_string();
+        assert!(refusal.contains("compaction_bytes_per_second is 80"), "{refusal}");
+    }
+
+    #[test]
     fn a_variable_turns_a_switch() {
         assert!(parse(MINIMAL, &[("STRATA_LIMITS_DIRECT_IO", "true")]).expect("valid").limits.direct_io);
         let refusal = parse(MINIMAL, &[("STRATA_LIMITS_DIRECT_IO", "yes")]).expect_err("must be refused").to_string();

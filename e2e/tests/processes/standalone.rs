@@ -243,6 +243,21 @@ async fn files_from_windows_let_the_same_clients_in() -> Result<(), Failure> {
     Ok(())
 }
 
+#[tokio::test]
+async fn the_log_names_users_whose_scripts_depend_on_the_feature_level() -> Result<(), Failure> {
+    let folder = tempfile::tempdir().map_err(Failure::of("make a folder"))?;
+    let (mut ports, users) = (Ports::reserve(u64::from(std::process::id()))?, folder.path().join("users").display().to_string());
+    let text = "user default on nopass ~* &* +@all\nuser checkout on >sesame ~* +@read +@write\n";
+    std::fs::write(&users, text).map_err(Failure::of("write a file"))?;
+    let node = Standalone::start_with(folder.path(), [ports.take(), ports.take()], &["--users-file", &users]).await?;
+    node.client(Door::Plain).ask(cmd("ACL").arg("SETUSER").arg("worker").arg("on").arg("+@write")).await.map_err(Failure::Broken)?;
+    let is_logged = async || {
+        let log = std::fs::read_to_string(folder.path().join("log")).unwrap_or_default();
+        if log.contains("checkout, worker") && log.contains("+eval +evalsha +fcall") { Ok(()) } else { Err(log) }
+    };
+    wait::until(START_DEADLINE, "the log names both users and the remedy", is_logged).await
+}
+
 /// Starts a node and kills it; returns the level by which builds refuse its folder, and the level in effect.
 async fn levels_after(folder: &Path, ports: [u16; 2], flags: &[&str]) -> Result<[u64; 2], Failure> {
     let node = Standalone::start_with(folder, ports, flags).await?;

@@ -146,6 +146,31 @@ fn malformed_users_hold_back_no_certificate() {
 }
 
 #[test]
+fn a_user_whose_scripts_depend_on_the_feature_level_is_named_until_its_rules_decide() {
+    let mut world = World::new("{}");
+    world.seen.cluster.spec.auth = Some(yaml("usersSecretRef: {name: given}"));
+    for (rules, is_named) in [
+        ("+@read +@write", true),
+        ("+@read +@write +eval +evalsha +fcall", false),
+        ("+@all -@write", true),
+        ("+@read +@write -eval -evalsha -fcall", false),
+        ("+@read (~cart:* +@write)", true),
+        ("+@write +@scripting", false),
+        ("+@write off", false),
+    ] {
+        world.put("given", with(Entries::new(), "users.acl", &format!("user root on >sesame +@all\nuser ada on >sesame ~* {rules}")));
+        world.load();
+        world.says("True Loaded", "");
+        let conditions = decide(&world.seen).status.conditions;
+        let warning = conditions.iter().find(|said| said.type_ == "ScriptRightsStated").map(|said| said.message.as_str());
+        assert_eq!(warning.is_some(), is_named, "{rules}");
+        let has = |words: &str| warning.is_some_and(|message| message.contains(words));
+        assert_eq!(["ada", "+eval +evalsha +fcall", "root", "sesame"].map(has), [is_named, is_named, false, false], "{warning:?}");
+        world.seen.cluster.status.as_mut().expect("it serves").conditions = conditions;
+    }
+}
+
+#[test]
 fn clients_get_time_for_a_new_authority_that_was_asked_for_or_lost() {
     let ask = |world: &mut World| world.seen.cluster.metadata.annotations = Some([(ANNOTATION_ROTATE_TLS.into(), "now".into())].into());
     let lose = |world: &mut World| drop(world.secrets.remove(&Names::of(&world.seen.cluster).tls_authority()));

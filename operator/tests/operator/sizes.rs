@@ -79,6 +79,12 @@ fn a_higher_storage_size_reaches_the_volumes_and_the_mounted_file_of_full_or_cra
     }
 }
 
+#[test]
+fn a_compaction_rate_reaches_the_nodes_only_if_it_is_stated() {
+    let file = |limits: &str| configuration(&declaring("{}", limits).cluster, Stores::of(None));
+    assert_eq!(file("{compactionRate: 80Mi}"), file("{}") + "compaction_bytes_per_second = 83886080\n");
+}
+
 /// The name of the ConfigMap is a hash of this text, and part of every pod.
 #[test]
 fn a_cluster_with_the_earlier_defaults_keeps_its_configuration() {

@@ -99,3 +99,14 @@ fn keys_that_expire_in_decades_are_counted_unless_the_unit_is_given() {
     let lasting = |flags| load_with_doubts(&files, flags).map(|(_, doubts)| doubts.lasting_keys);
     assert_eq!((lasting(""), lasting("--time-unit s")), (Ok(1), Ok(0)));
 }
+
+#[test]
+fn a_time_to_live_of_up_to_a_century_loads_as_seconds_with_a_warning() {
+    let files = [("rows.csv", &b"key,value,ttl\na,x,630720000\nb,y,3155760000\nc,z,60\n"[..])];
+    let (rows, doubts) = load_with_doubts(&files, "--ttl-column ttl").expect("it needs no unit");
+    assert_eq!(rows, ["a 'x' @630720000001", "b 'y' @3155760000001", "c 'z' @60001"]);
+    let warning = doubts.to_string();
+    for words in ["2 keys expire in more than 10 years", "--time-unit", "--expires-at-column"] {
+        assert!(warning.contains(words), "{warning}");
+    }
+}

@@ -236,6 +236,15 @@ mod tests {
         assert_eq!(listen_of(&["--port", "65535", "--cluster-port", "1"]), Ok(("127.0.0.1:65535".into(), "127.0.0.1:1".into())));
     }
 
+    #[test]
+    fn a_compaction_rate_is_a_size_with_a_minimum() {
+        let line = Line::try_parse_from(["strata-node", "--compaction-rate", "80MiB"]).expect("it is a flag");
+        let limits = format!("{:?}", line.standalone.config().expect("it is valid").limits);
+        assert!(limits.contains("compaction_bytes_per_second: Some(83886080)"), "{limits}");
+        let refusal = listen_of(&["--compaction-rate", "80"]).expect_err("the unit is missing");
+        assert!(refusal.contains("such as 80MiB"), "{refusal}");
+    }
+
     const STORE: &str = "--endpoint http://127.0.0.1:9/ --bucket b --access-key-id-file id --secret-access-key-file secret";
 
     fn wish_of(line: &str) -> Result<Option<Wish>, String> {

@@ -43,3 +43,45 @@ impl RocksTablet {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tablet::{RocksSettings, TabletChange, TabletStore};
+    use strata_base::ShardId;
+
+    #[test]
+    fn a_range_stays_disowned_until_its_compaction_succeeds() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 64 << 20, open_files: 512, direct_io: false };
+        let store = RocksTabletStore::new(folder.path(), settings).expect("a store");
+        drop(store.create(ShardId(1), 1).expect("a tablet"));
+        let tablet = store.open_files(&store.path(ShardId(1), 1), false).expect("it opens");
+        let (mut rng, key) = (fastrand::Rng::with_seed(1), |number: u8| Bytes::from(vec![number]));
+        let mut value = || std::iter::repeat_with(|| rng.u8(..)).take(900).collect::<Bytes>();
+        let puts: Vec<_> = (0..200).map(|number| TabletChange::Put(TabletFamily::Data, key(number), value())).collect();
+        let deletes: Vec<_> = (100..200).map(|number| TabletChange::Delete(TabletFamily::Data, key(number))).collect();
+        for changes in [puts, deletes] {
+            tablet.write(changes).and_then(|()| tablet.flush()).expect("it takes changes");
+        }
+        tablet.disown(vec![(key(100), key(200))]);
+
+        let largest = tablet.live_files().expect("they are listed").into_iter().max_by_key(|file| file.size).expect("it has files");
+        let (path, bytes_before) = (tablet.path.join(largest.name.trim_start_matches('/')), tablet.file_bytes());
+        let flip_bit = || {
+            let mut bytes = std::fs::read(&path).expect("the file is read");
+            bytes[largest.size / 4] ^= 1;
+            std::fs::write(&path, bytes).expect("the file is written");
+        };
+        // The compaction must read the file, and not the blocks that the flush has cached.
+        store.resize_block_cache(0);
+        flip_bit();
+        let outcome = tablet.compact_disowned();
+        assert_eq!(tablet.file_bytes(), bytes_before, "the compaction has failed");
+        assert!(outcome.is_err() && tablet.has_disowned(), "{outcome:?}");
+
+        flip_bit();
+        tablet.compact_disowned().expect("the file is sound again");
+        assert!(!tablet.has_disowned() && tablet.file_bytes() < bytes_before * 2 / 3);
+    }
+}
