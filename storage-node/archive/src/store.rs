@@ -294,7 +294,7 @@ pub trait Objects: Send + Sync {
     /// Asks for one thing. The future ends within the store's deadline and never blocks its thread.
     fn call(&self, request: Request) -> Pending<'_>;
 
-    /// Whether the store gave the last object that was put a version: it then keeps what is overwritten or deleted.
+    /// Whether the last object that was read had a version: the store then keeps what is overwritten or deleted.
     fn is_versioned(&self) -> bool {
         false
     }

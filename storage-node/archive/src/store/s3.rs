@@ -112,11 +112,10 @@ async fn answer(client: &Client, store: &S3Objects, request: Request, what: &str
             let put = client.put_object().bucket(bucket).key(key).checksum_crc32(base64_crc32(crc32)).body(bytes.into());
             let put = put.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key).set_bucket_key_enabled(bucket_key);
             let output = put.send().await.map_err(|error| classify(&error, what))?;
-            store.is_versioned.store(output.version_id().is_some_and(|version| !["", "null"].contains(&version)), Relaxed);
             output.e_tag().map(|_| Response::Done).ok_or_else(|| not_s3(what))
         }
-        Request::Get { key, range } => get(client, settings, key, range, what).await,
-        Request::Head { key } => match get(client, settings, key, Range::From { offset: 0, length: 1 }, what).await? {
+        Request::Get { key, range } => get(client, store, key, range, what).await,
+        Request::Head { key } => match get(client, store, key, Range::From { offset: 0, length: 1 }, what).await? {
             Response::Bytes { size, .. } => Ok(Response::Size { size }),
             _ => Err(not_s3(what)),
         },
@@ -127,7 +126,7 @@ async fn answer(client: &Client, store: &S3Objects, request: Request, what: &str
             copy.send().await.map(|_| Response::Done).map_err(|error| classify(&error, what))
         }
         Request::Delete { key } => {
-            client.delete_object().bucket(bucket).key(key).send().await.map(|_| Response::Done).map_err(|error| classify(&error, what))
+            removed(client.delete_object().bucket(bucket).key(key).send().await.map_err(|error| classify(&error, what)))
         }
         upload => in_parts(client, settings, upload, what).await,
     }
@@ -166,21 +165,25 @@ async fn in_parts(client: &Client, settings: &S3Settings, request: Request, what
         }
         Request::AbortUpload { key, upload } => {
             let abort = client.abort_multipart_upload().bucket(bucket).key(key).upload_id(upload).send().await;
-            match abort.map_err(|error| classify(&error, what)) {
-                Ok(_) => Ok(Response::Done),
-                Err(error) if error.is_not_found() => Ok(Response::Done),
-                Err(error) => Err(error),
-            }
+            removed(abort.map_err(|error| classify(&error, what)))
         }
         Request::ListUploads { prefix, after } => list_uploads(client, bucket, &prefix, after, what).await,
         other => Err(ObjectError::new(ErrorClass::Internal, format!("{what}: not an upload: {other:?}"))),
     }
 }
 
-async fn get(client: &Client, settings: &S3Settings, key: String, range: Range, what: &str) -> Result<Response, ObjectError> {
-    let bucket = &settings.bucket;
+/// A removal has succeeded if there was nothing to remove. Google Cloud Storage answers 404 then.
+fn removed<T>(answered: Result<T, ObjectError>) -> Result<Response, ObjectError> {
+    match answered {
+        Err(error) if !error.is_not_found() => Err(error),
+        _ => Ok(Response::Done),
+    }
+}
+
+async fn get(client: &Client, store: &S3Objects, key: String, range: Range, what: &str) -> Result<Response, ObjectError> {
+    let bucket = &store.settings.bucket;
     let (header, bytes_max) = match range {
-        Range::All => (None, settings.options.object_bytes_max.unwrap_or(u64::MAX)),
+        Range::All => (None, store.settings.options.object_bytes_max.unwrap_or(u64::MAX)),
         Range::From { offset, length } => (Some(format!("bytes={offset}-{}", offset.saturating_add(length).saturating_sub(1))), length),
         Range::Last(length) => (Some(format!("bytes=-{length}")), length),
     };
@@ -200,6 +203,8 @@ async fn get(client: &Client, settings: &S3Settings, key: String, range: Range, 
     if output.e_tag().is_none() {
         return Err(not_s3(what));
     }
+    // The answer to a PUT proves nothing: R2 names a version there, and keeps none.
+    store.is_versioned.store(output.version_id().is_some_and(|version| !["", "null"].contains(&version)), Relaxed);
     let (size, expected) = sizes(&output);
     let bytes = read_body(output.body, expected, bytes_max, what).await?;
     Ok(Response::Bytes { size: size.unwrap_or(bytes.len() as u64), bytes })
@@ -223,10 +228,11 @@ fn total_of(content_range: &str) -> Option<u64> {
 }
 
 /// Stores return truncated pages without keys, and only their token leads on. So a page that says `more` always has a last key.
-async fn list(client: &Client, bucket: &str, prefix: String, after: Option<String>, what: &str) -> Result<Response, ObjectError> {
+async fn list(client: &Client, bucket: &str, prefix: String, mut after: Option<String>, what: &str) -> Result<Response, ObjectError> {
     let mut token = None;
     loop {
-        let list = client.list_objects_v2().bucket(bucket).prefix(&prefix).set_start_after(after.clone()).set_continuation_token(token);
+        // Some stores refuse a start together with a token.
+        let list = client.list_objects_v2().bucket(bucket).prefix(&prefix).set_start_after(after.take()).set_continuation_token(token);
         let output = list.send().await.map_err(|error| classify(&error, what))?;
         if output.is_truncated.is_none() && output.name.is_none() {
             return Err(not_s3(what));
