@@ -6,6 +6,7 @@ use aws_sdk_s3::{
     error::BoxError,
     primitives::{ByteStream, SdkBody},
 };
+use aws_smithy_runtime_api::client::orchestrator::Metadata;
 use bytes::{Bytes, BytesMut};
 use http_body_util::Limited;
 
@@ -28,10 +29,11 @@ impl Intercept for BoundedXml {
         &self,
         context: &mut BeforeDeserializationInterceptorContextMut<'_>,
         _: &RuntimeComponents,
-        _: &mut ConfigBag,
+        config: &mut ConfigBag,
     ) -> Result<(), BoxError> {
+        let is_read = config.load::<Metadata>().is_some_and(|operation| operation.name() == "GetObject");
         let response = context.response_mut();
-        if !(response.status().is_success() && response.headers().contains_key("etag")) {
+        if !(is_read && response.status().is_success()) {
             let body = response.take_body();
             *response.body_mut() = SdkBody::from_body_1_x(Limited::new(body, XML_BYTES_MAX));
         }

@@ -78,7 +78,8 @@ pub(super) fn connect(settings: &S3Settings, material: &Material) -> Result<Clie
         (None, Credentials::WebIdentity(identity)) => {
             // Amazon's STS is never checked against a private CA.
             let sts = identity.sts_endpoint.as_ref().map_or(public, |endpoint| private.to_builder().endpoint_url(endpoint).build());
-            config.credentials_provider(Sessions::Role(aws_sdk_sts::Client::new(&sts), identity.clone()))
+            let sts = aws_sdk_sts::config::Builder::from(&sts).interceptor(BoundedXml).build();
+            config.credentials_provider(Sessions::Role(aws_sdk_sts::Client::from_conf(sts), identity.clone()))
         }
         (None, _) => config.credentials_provider(Sessions::Ambient(region)),
     };
