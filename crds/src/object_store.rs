@@ -52,8 +52,8 @@ pub struct KVObjectStoreSpec {
     /// name (virtual-host addressing). Default: true.
     #[serde(default = "default_path_style")]
     pub path_style: bool,
-    /// Whether multipart uploads go without CRC-32 headers. Set it for a store that refuses them. Strata still verifies every file that it
-    /// restores. Default: false.
+    /// Whether multipart uploads use Content-MD5 without trying CRC-32 first. Without this setting, they change to Content-MD5
+    /// when the store refuses CRC-32 with status 400 or 501. Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub omit_multipart_checksums: bool,
     /// Secret with the entries `accessKeyID` and `secretAccessKey`. Set exactly one of `credentialsSecretRef`, `webIdentity` and
@@ -121,6 +121,8 @@ impl WebIdentity {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[x_kube(validation = Rule::new("!has(self.kmsKeyID) || self.type == 'SSE-KMS'")
     .message("spec.encryption.kmsKeyID is for SSE-KMS: set spec.encryption.type to SSE-KMS, or remove the key"))]
+#[x_kube(validation = Rule::new("!has(self.bucketKey) || self.type == 'SSE-KMS'")
+    .message("spec.encryption.bucketKey is for SSE-KMS: set spec.encryption.type to SSE-KMS, or remove bucketKey"))]
 pub struct Encryption {
     /// Type of encryption. With `SSE-S3`, the object store manages the encryption keys. With `SSE-KMS`, a key management service does.
     #[serde(rename = "type")]
@@ -129,6 +131,10 @@ pub struct Encryption {
     #[serde(rename = "kmsKeyID", default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 2_048), regex(pattern = "^[!-~]+$"))]
     pub kms_key_id: Option<String>,
+    /// Whether SSE-KMS uses an S3 Bucket Key, which saves KMS requests. A policy that names the ARNs of objects denies it. By default,
+    /// uploads ask for one, and follow the bucket's own setting if that is denied.
+    #[serde(rename = "bucketKey", default, skip_serializing_if = "Option::is_none")]
+    pub bucket_key: Option<bool>,
 }
 
 /// Who keeps the keys of server-side encryption.

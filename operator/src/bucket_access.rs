@@ -92,6 +92,7 @@ pub fn decide(spec: &KVObjectStoreSpec, found: &Found, namespace: &str, grants: 
         ca,
         is_virtual_host: !spec.path_style,
         encryption,
+        bucket_key: spec.encryption.as_ref().and_then(|encryption| encryption.bucket_key),
         omits_multipart_checksums: spec.omit_multipart_checksums,
         object_bytes_max: Some(crate::limits::OBJECT_BYTES_MAX),
     };

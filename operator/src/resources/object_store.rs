@@ -33,6 +33,7 @@ pub(super) fn settings(store: &KVObjectStoreSpec, folder: &str) -> String {
         ("omit_multipart_checksums", switch(store.omit_multipart_checksums)),
         ("encryption", encryption.map(|encryption| format!("\"{:?}\"", encryption.kind))),
         ("kms_key_id", text(encryption.and_then(|encryption| encryption.kms_key_id.as_ref()))),
+        ("bucket_key", encryption.and_then(|encryption| encryption.bucket_key).map(|is_on| is_on.to_string())),
     ];
     settings.into_iter().filter_map(|(key, value)| Some(format!("{key} = {}\n", value?))).collect()
 }

@@ -49,7 +49,7 @@ pub struct BucketArguments {
     /// Put the bucket into the host name of URLs, and not into the path.
     #[arg(long)]
     virtual_host: bool,
-    /// Send multipart uploads without CRC-32 headers, which some stores refuse.
+    /// Send multipart uploads with Content-MD5, without trying CRC-32 first.
     #[arg(long)]
     omit_multipart_checksums: bool,
     /// Server-side encryption that uploads ask for. Default: that of the bucket.
@@ -58,6 +58,9 @@ pub struct BucketArguments {
     /// Id or ARN of the key for --encryption kms. Default: the store's default key.
     #[arg(long)]
     kms_key_id: Option<String>,
+    /// Whether SSE-KMS uses an S3 Bucket Key, which saves KMS requests. Default: yes, unless the store denies it.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    bucket_key: Option<bool>,
 }
 
 /// Arguments that name no bucket.
@@ -123,6 +126,7 @@ impl BucketArguments {
             omit_multipart_checksums: self.omit_multipart_checksums || base.omit_multipart_checksums,
             encryption: self.encryption.or(base.encryption),
             kms_key_id: self.kms_key_id.clone().or(base.kms_key_id),
+            bucket_key: self.bucket_key.or(base.bucket_key),
             ..base
         };
         settings.check().map_err(NoBucket::Settings)?;

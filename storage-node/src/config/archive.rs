@@ -40,13 +40,15 @@ pub struct Archive {
     /// Whether URLs have the bucket in the host name and not in the path. Default: false.
     #[serde(default)]
     pub virtual_host: bool,
-    /// Whether multipart uploads go without CRC-32 headers, which some stores refuse. Default: false.
+    /// Whether multipart uploads use Content-MD5 without trying CRC-32 first. Default: false.
     #[serde(default)]
     pub omit_multipart_checksums: bool,
     /// Server-side encryption that uploads ask for. Default: that of the bucket.
     pub encryption: Option<EncryptionKind>,
     /// Id or ARN of the key for SSE-KMS. Default: the store's default key.
     pub kms_key_id: Option<String>,
+    /// Whether SSE-KMS uses an S3 Bucket Key, which saves KMS requests. Default: yes, unless the store denies it.
+    pub bucket_key: Option<bool>,
     /// Longest time that committed entries are collected before they are uploaded, in milliseconds, 10 to 60000. They are uploaded earlier once they
     /// make 4 MiB. Default: 1000.
     #[serde(default = "default_flush_interval")]
@@ -211,6 +213,7 @@ impl Default for Archive {
             omit_multipart_checksums: false,
             encryption: None,
             kms_key_id: None,
+            bucket_key: None,
             flush_interval_millis: default_flush_interval(),
             local_log_bound_bytes: default_local_log_bound(),
             on_store_down: OnStoreDown::default(),
@@ -258,6 +261,7 @@ impl Archive {
             omits_multipart_checksums: self.omit_multipart_checksums,
             object_bytes_max: None,
             encryption,
+            bucket_key: self.bucket_key,
         }
     }
 
@@ -268,6 +272,9 @@ impl Archive {
         self.credentials()?;
         if self.kms_key_id.is_some() && self.encryption != Some(EncryptionKind::Kms) {
             return Err("archive.kms_key_id is for SSE-KMS: set archive.encryption to Kms, or remove the key".to_owned());
+        }
+        if self.bucket_key.is_some() && self.encryption != Some(EncryptionKind::Kms) {
+            return Err("archive.bucket_key is for SSE-KMS: set archive.encryption to Kms, or remove the setting".to_owned());
         }
         if self.region.is_empty() {
             return Err("archive.region is empty: leave the key out where the store has no regions".to_owned());
@@ -373,7 +380,7 @@ mod tests {
         let variables = [("STRATA_ARCHIVE_BUCKET_KEY", "false")];
         let config = parse(&format!("{NODE}{ARCHIVE}encryption = 'Kms'\nbucket_key = true\n"), &variables).expect("valid");
         let options = config.archive.expect("there is a section").options();
-        assert!(format!("{options:?}").contains("bucket_key: Some(false)"));
+        assert_eq!(options.bucket_key, Some(false));
         let error = parse(&format!("{NODE}{ARCHIVE}"), &variables).expect_err("must be refused").to_string();
         assert!(error.contains("archive.bucket_key is for SSE-KMS"), "{error}");
     }

@@ -89,7 +89,9 @@ pub struct S3Options {
     pub is_virtual_host: bool,
     /// What uploads ask for; `None` leaves it to the bucket.
     pub encryption: Option<Encryption>,
-    /// Whether multipart uploads go without CRC-32 headers, which some stores refuse.
+    /// Whether SSE-KMS uses a Bucket Key; `None` asks for one unless that is denied.
+    pub bucket_key: Option<bool>,
+    /// Whether multipart uploads use Content-MD5 without trying CRC-32 first.
     pub omits_multipart_checksums: bool,
     /// The largest object that is read whole, in bytes; `None` for any.
     pub object_bytes_max: Option<u64>,

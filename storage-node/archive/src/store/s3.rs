@@ -1,6 +1,7 @@
 //! The store behind a network, by the AWS SDK: no retries of its own, one deadline for each request.
 //!
 //! - A request that fails is not repeated here: the machines of the tier know what a repetition means.
+//!   Only a write whose headers were refused is sent again, with others.
 //! - HEAD answers carry no body, so a missing bucket and a missing key look alike: sizes are asked by a read of one byte.
 //! - Keys and CA certificates in files are read again before each request, so rotation needs no restart.
 
@@ -8,17 +9,13 @@ mod bounded;
 mod classify;
 mod connect;
 mod uploads;
+mod writes;
 
-use super::{Credentials, Encryption, ErrorClass, Listed, ObjectError, Objects, Part, Pending, Range, Request, Response, S3Options};
-use aws_sdk_s3::{
-    Client,
-    operation::get_object::GetObjectOutput,
-    primitives::ByteStream,
-    types::{ChecksumAlgorithm, CompletedMultipartUpload, CompletedPart, ServerSideEncryption},
-};
+use super::{Credentials, ErrorClass, Listed, ObjectError, Objects, Pending, Range, Request, Response, S3Options};
+use aws_sdk_s3::{Client, operation::get_object::GetObjectOutput};
 use bounded::read_body;
 use bytes::Bytes;
-use classify::{base64_crc32, classify};
+use classify::classify;
 use connect::{Material, connect, with_remedy};
 use std::{
     sync::{
@@ -28,6 +25,7 @@ use std::{
     time::Duration,
 };
 use uploads::list_uploads;
+use writes::{Refused, write};
 
 /// Where a bucket is and who asks.
 #[derive(Clone, Debug)]
@@ -54,12 +52,13 @@ pub struct S3Objects {
     settings: S3Settings,
     client: Mutex<Option<(Material, Client)>>,
     is_versioned: AtomicBool,
+    refused: Refused,
 }
 
 impl S3Objects {
     /// A bucket that was not yet asked for anything.
     pub fn new(settings: S3Settings) -> S3Objects {
-        S3Objects { settings, client: Mutex::new(None), is_versioned: AtomicBool::new(false) }
+        S3Objects { settings, client: Mutex::new(None), is_versioned: AtomicBool::new(false), refused: Refused::default() }
     }
 
     fn client(&self) -> Result<Client, ObjectError> {
@@ -95,80 +94,24 @@ impl Objects for S3Objects {
     }
 }
 
-/// The headers that ask for server-side encryption: the algorithm, the key, and a Bucket Key, which saves a billed KMS request for each object.
-fn encryption(settings: &S3Settings) -> (Option<ServerSideEncryption>, Option<String>, Option<bool>) {
-    match &settings.options.encryption {
-        None => (None, None, None),
-        Some(Encryption::S3) => (Some(ServerSideEncryption::Aes256), None, None),
-        Some(Encryption::Kms(key)) => (Some(ServerSideEncryption::AwsKms), key.clone(), Some(true)),
-    }
-}
-
 async fn answer(client: &Client, store: &S3Objects, request: Request, what: &str) -> Result<Response, ObjectError> {
-    let settings = &store.settings;
-    let (bucket, (algorithm, kms_key, bucket_key)) = (&settings.bucket, encryption(settings));
+    let bucket = &store.settings.bucket;
     match request {
-        Request::Put { key, bytes, crc32 } => {
-            let put = client.put_object().bucket(bucket).key(key).checksum_crc32(base64_crc32(crc32)).body(bytes.into());
-            let put = put.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key).set_bucket_key_enabled(bucket_key);
-            let output = put.send().await.map_err(|error| classify(&error, what))?;
-            output.e_tag().map(|_| Response::Done).ok_or_else(|| not_s3(what))
-        }
         Request::Get { key, range } => get(client, store, key, range, what).await,
         Request::Head { key } => match get(client, store, key, Range::From { offset: 0, length: 1 }, what).await? {
             Response::Bytes { size, .. } => Ok(Response::Size { size }),
             _ => Err(not_s3(what)),
         },
         Request::List { prefix, after } => list(client, bucket, prefix, after, what).await,
-        Request::Copy { from, to } => {
-            let copy = client.copy_object().bucket(bucket).copy_source(format!("{bucket}/{from}")).key(to);
-            let copy = copy.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key).set_bucket_key_enabled(bucket_key);
-            copy.send().await.map(|_| Response::Done).map_err(|error| classify(&error, what))
-        }
         Request::Delete { key } => {
             removed(client.delete_object().bucket(bucket).key(key).send().await.map_err(|error| classify(&error, what)))
-        }
-        upload => in_parts(client, settings, upload, what).await,
-    }
-}
-
-async fn in_parts(client: &Client, settings: &S3Settings, request: Request, what: &str) -> Result<Response, ObjectError> {
-    let (bucket, (algorithm, kms_key, bucket_key)) = (&settings.bucket, encryption(settings));
-    let has_checksums = !settings.options.omits_multipart_checksums;
-    let checksum = |crc32: u32| has_checksums.then(|| base64_crc32(crc32));
-    match request {
-        Request::BeginUpload { key } => {
-            let begin = client.create_multipart_upload().bucket(bucket).key(key);
-            let begin = begin.set_checksum_algorithm(has_checksums.then_some(ChecksumAlgorithm::Crc32));
-            let begin = begin.set_server_side_encryption(algorithm).set_ssekms_key_id(kms_key).set_bucket_key_enabled(bucket_key);
-            // The SDK sends no length for an empty body, and some stores refuse a POST without one.
-            let begin = begin.customize().mutate_request(|request| drop(request.headers_mut().insert("content-length", "0")));
-            let output = begin.send().await.map_err(|error| classify(&error, what))?;
-            output.upload_id.map(|upload| Response::UploadBegun { upload }).ok_or_else(|| not_s3(what))
-        }
-        Request::PutPart { key, upload, number, bytes, crc32 } => {
-            let part_number =
-                i32::try_from(number).map_err(|_| ObjectError::new(ErrorClass::Internal, format!("{what}: too many parts")))?;
-            let put = client.upload_part().bucket(bucket).key(key).upload_id(upload).part_number(part_number);
-            let output = put.set_checksum_crc32(checksum(crc32)).body(ByteStream::from(bytes)).send().await;
-            let tag = output.map_err(|error| classify(&error, what))?.e_tag.ok_or_else(|| not_s3(what))?;
-            Ok(Response::PartPut { part: Part { number, tag, crc32 } })
-        }
-        Request::FinishUpload { key, upload, parts } => {
-            let part = |part: Part| {
-                let builder = CompletedPart::builder().part_number(part.number as i32).e_tag(part.tag);
-                builder.set_checksum_crc32(checksum(part.crc32)).build()
-            };
-            let parts = CompletedMultipartUpload::builder().set_parts(Some(parts.into_iter().map(part).collect())).build();
-            let finish = client.complete_multipart_upload().bucket(bucket).key(key).upload_id(upload).multipart_upload(parts);
-            finish.send().await.map(|_| Response::Done).map_err(|error| classify(&error, what))
         }
         Request::AbortUpload { key, upload } => {
             let abort = client.abort_multipart_upload().bucket(bucket).key(key).upload_id(upload).send().await;
             removed(abort.map_err(|error| classify(&error, what)))
         }
         Request::ListUploads { prefix, after } => list_uploads(client, bucket, &prefix, after, what).await,
-        other => Err(ObjectError::new(ErrorClass::Internal, format!("{what}: not an upload: {other:?}"))),
+        upload => write(client, store, upload, what).await,
     }
 }
 

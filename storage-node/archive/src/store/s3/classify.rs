@@ -5,6 +5,7 @@ use aws_sdk_s3::{
     config::http::HttpResponse,
     error::{ProvideErrorMetadata, SdkError},
 };
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use std::error::Error;
 
 /// The class of a failed request for `what`.
@@ -126,10 +127,7 @@ pub(super) fn chain(error: &dyn Error) -> String {
 
 /// A CRC-32 as S3's headers want it: big-endian, base64.
 pub(super) fn base64_crc32(crc32: u32) -> String {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let bits = u64::from(crc32) << 4;
-    let digit = |place: u32| char::from(ALPHABET[(bits >> (30 - 6 * place) & 63) as usize]);
-    (0..6).map(digit).chain("==".chars()).collect()
+    STANDARD.encode(crc32.to_be_bytes())
 }
 
 #[cfg(test)]

@@ -120,6 +120,19 @@ async fn a_denied_bucket_key_is_left_out_from_then_on() {
 }
 
 #[tokio::test]
+async fn a_setting_rules_out_the_fallback() {
+    for is_on in [false, true] {
+        let store = Store::start(S3Options { bucket_key: Some(is_on), ..kms() }, |_| refuse(403, "AccessDenied")).await;
+        let sent = store.check(&put(), Err(ErrorClass::AccessDenied), 1).await;
+        assert!(sent.contains(&format!("bucket-key-enabled: {is_on}")), "{sent}");
+    }
+    let store = Store::start(S3Options { omits_multipart_checksums: true, ..kms() }, |_| refuse(501, "NotImplemented")).await;
+    for request in multipart() {
+        assert!(!has_crc32(&store.check(&request, Err(ErrorClass::Internal), 1).await));
+    }
+}
+
+#[tokio::test]
 async fn a_fallback_that_fails_too_is_not_remembered() {
     for (status, code, class) in [(403, "AccessDenied", ErrorClass::AccessDenied), (400, "InvalidArgument", ErrorClass::Internal)] {
         let store = Store::start(kms(), move |sent| if sent.contains("/refused") { refuse(status, code) } else { accept(sent) }).await;
