@@ -110,6 +110,13 @@ pub enum Request {
         /// Which bytes.
         range: Range,
     },
+    /// Reads bytes of an object that others may replace, and tells which version they are of.
+    GetTagged {
+        /// The object's key.
+        key: String,
+        /// Which bytes.
+        range: Range,
+    },
     /// Asks for the size of an object.
     Head {
         /// The object's key.
@@ -179,6 +186,8 @@ pub struct Listed {
     pub key: String,
     /// Its size in bytes.
     pub size: u64,
+    /// Its ETag, if the list has one.
+    pub tag: Option<String>,
 }
 
 /// What a store answers.
@@ -209,6 +218,15 @@ pub enum Response {
         bytes: Bytes,
         /// The size of the whole object in bytes.
         size: u64,
+    },
+    /// GetTagged.
+    Tagged {
+        /// The bytes asked for.
+        bytes: Bytes,
+        /// The size of the whole object in bytes.
+        size: u64,
+        /// The ETag of the object. It may be empty if no byte lies in the range.
+        tag: String,
     },
     /// Head.
     Size {
@@ -250,6 +268,7 @@ impl Request {
             | Request::FinishUpload { key, .. }
             | Request::AbortUpload { key, .. }
             | Request::Get { key, .. }
+            | Request::GetTagged { key, .. }
             | Request::Head { key }
             | Request::Delete { key } => key,
             Request::ListUploads { prefix, .. } | Request::List { prefix, .. } => prefix,
@@ -259,7 +278,10 @@ impl Request {
 
     /// Whether it changes the store.
     pub fn is_write(&self) -> bool {
-        !matches!(self, Request::Get { .. } | Request::Head { .. } | Request::List { .. } | Request::ListUploads { .. })
+        !matches!(
+            self,
+            Request::Get { .. } | Request::GetTagged { .. } | Request::Head { .. } | Request::List { .. } | Request::ListUploads { .. }
+        )
     }
 
     /// How many bytes it carries to the store.
@@ -274,13 +296,13 @@ impl Request {
 impl Response {
     /// The bytes of an object that it carries; none unless it answers a read.
     pub fn into_bytes(self) -> Bytes {
-        if let Response::Bytes { bytes, .. } = self { bytes } else { Bytes::new() }
+        if let Response::Bytes { bytes, .. } | Response::Tagged { bytes, .. } = self { bytes } else { Bytes::new() }
     }
 
     /// How many bytes of an object it carries from the store.
     pub fn size(&self) -> u64 {
         match self {
-            Response::Bytes { bytes, .. } => bytes.len() as u64,
+            Response::Bytes { bytes, .. } | Response::Tagged { bytes, .. } => bytes.len() as u64,
             _ => 0,
         }
     }

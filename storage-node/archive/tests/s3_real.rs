@@ -181,7 +181,7 @@ async fn check_refused_puts(good: &S3Settings, are_refused: bool) {
 
 async fn check_lists(good: &S3Settings) {
     let store = S3Objects::new(good.clone());
-    let expected: Vec<Listed> = (0..1_050).map(|number| Listed { key: format!("list/{number:05}"), size: 1 }).collect();
+    let expected: Vec<Listed> = (0..1_050).map(|number| Listed { key: format!("list/{number:05}"), size: 1, tag: None }).collect();
     for listed in &expected {
         store.call(Request::put(listed.key.clone(), "x")).await.expect("it is put");
     }
@@ -190,7 +190,7 @@ async fn check_lists(good: &S3Settings) {
         let after = found.last().map(|last: &Listed| last.key.clone());
         match store.call(Request::List { prefix: "list/".into(), after }).await {
             Ok(Response::Page { objects, more }) => {
-                found.extend(objects);
+                found.extend(objects.into_iter().map(|object| Listed { tag: None, ..object }));
                 if !more {
                     break;
                 }
@@ -427,7 +427,7 @@ async fn a_list_follows_truncated_pages_without_keys() {
     let (endpoint, served) = scripted(pages.map(page).into()).await;
     let settings = settings(endpoint);
     let (asked, answered) = tokio::join!(served, ask(&settings, Request::List { prefix: "a/".into(), after: None }));
-    assert_eq!(answered, Ok(Response::Page { objects: vec![Listed { key: "a/1".into(), size: 7 }], more: true }));
+    assert_eq!(answered, Ok(Response::Page { objects: vec![Listed { key: "a/1".into(), size: 7, tag: None }], more: true }));
     assert!(asked[1].contains("continuation-token=second"), "{asked:?}");
 }
 

@@ -1,6 +1,7 @@
 //! Inputs in a bucket: `s3://BUCKET/KEY` is an object, or a folder of them. They lie at the archive's endpoint, and are read with its credentials.
 //!
 //! An object is read in pieces, a few ahead. A piece that fails is asked for again, so a broken connection costs one piece and not the build.
+//! All pieces must have the same ETag. We compare it ourselves, since a store may ignore `If-Match`.
 
 use crate::{
     LoadError,
@@ -14,7 +15,7 @@ use std::{
     collections::VecDeque,
     fmt,
     io::{self, Read},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 use strata_archive::store::{ErrorClass, Listed, ObjectError, Range, Request, Response};
 use tokio::{runtime::Handle, task::JoinSet};
@@ -24,6 +25,8 @@ const PIECE_BYTES: u64 = 4 << 20;
 
 /// Maximum number of pieces that are fetched ahead of the one that is parsed.
 const PIECES_AHEAD_MAX: usize = 4;
+
+const REPLACED: &str = "the object was replaced while it was read: let its job finish, and repeat the build";
 
 /// The bucket and the key in a name; none for the name of a local file.
 pub fn address(name: &str) -> Result<Option<(&str, &str)>, LoadError> {
@@ -54,6 +57,10 @@ pub struct Object {
     bucket: Bucket,
     key: String,
     size: u64,
+    /// Its ETag in the list of its folder.
+    listed_tag: Option<String>,
+    /// The ETag of the first piece that was read.
+    read_tag: OnceLock<String>,
 }
 
 impl Bucket {
@@ -77,7 +84,7 @@ impl Bucket {
             return Err(refused(IS_TABLE.to_owned()));
         }
         if let Some(size) = size.filter(|_| objects.is_empty()) {
-            return Ok(vec![self.part(Listed { key: key.to_owned(), size }, Vec::new())]);
+            return Ok(vec![self.part(Listed { key: key.to_owned(), size, tag: None }, Vec::new())]);
         }
         if self.archive_prefix.as_ref().is_some_and(|archive| archive.starts_with(&prefix)) {
             return Err(refused("the archive would lie among its own inputs: choose a --path outside this folder".to_owned()));
@@ -99,8 +106,9 @@ impl Bucket {
         Ok(parts)
     }
 
-    fn part(&self, Listed { key, size }: Listed, partitions: Vec<Partition>) -> Part {
-        Part { location: Location::Object(Object { bucket: self.clone(), key, size }), partitions }
+    fn part(&self, Listed { key, size, tag }: Listed, partitions: Vec<Partition>) -> Part {
+        let object = Object { bucket: self.clone(), key, size, listed_tag: tag, read_tag: OnceLock::new() };
+        Part { location: Location::Object(object), partitions }
     }
 
     fn size(&self, key: &str) -> Result<Option<u64>, ObjectError> {
@@ -178,6 +186,18 @@ impl Object {
     pub fn open(&self) -> impl Read + '_ {
         Pieces { object: self, asked: 0, under_way: VecDeque::new(), piece: Bytes::new() }
     }
+
+    /// Whether a piece with this ETag is of the version that was listed, and that the other pieces are of.
+    fn is_unchanged(&self, tag: &str) -> Result<bool, ObjectError> {
+        if self.read_tag.get().is_none() && self.listed_tag.as_deref().is_some_and(|listed| listed != tag) {
+            // A store may write ETags differently in lists, so only a second list can tell.
+            let (objects, _) = self.bucket.page(&self.key, None)?;
+            if objects.iter().find(|object| object.key == self.key).map(|object| &object.tag) != Some(&self.listed_tag) {
+                return Ok(false);
+            }
+        }
+        Ok(self.read_tag.get_or_init(|| tag.to_owned()) == tag)
+    }
 }
 
 impl fmt::Display for Object {
@@ -190,22 +210,22 @@ struct Pieces<'a> {
     object: &'a Object,
     /// The offset of the first byte that was not asked for.
     asked: u64,
-    /// One task each, in the order of their bytes.
-    under_way: VecDeque<JoinSet<io::Result<Bytes>>>,
+    /// One task each, in the order of their bytes. It returns the piece and its ETag.
+    under_way: VecDeque<JoinSet<io::Result<(Bytes, String)>>>,
     /// What is left of the current piece.
     piece: Bytes,
 }
 
 impl Pieces<'_> {
     fn ask_ahead(&mut self) {
-        let Object { bucket, key, size: listed } = self.object;
+        let Object { bucket, key, size: listed, .. } = self.object;
         while self.asked < *listed && self.under_way.len() < PIECES_AHEAD_MAX {
             let (client, listed, length) = (Arc::clone(&bucket.client), *listed, PIECE_BYTES.min(listed - self.asked));
-            let request = Request::Get { key: key.clone(), range: Range::From { offset: self.asked, length } };
+            let request = Request::GetTagged { key: key.clone(), range: Range::From { offset: self.asked, length } };
             let fetch = async move {
                 match client.ask(request).await.map_err(io::Error::other)? {
-                    Response::Bytes { bytes, size } if size == listed && bytes.len() as u64 == length => Ok(bytes),
-                    _ => Err(io::Error::other("the object was replaced while it was read: let its job finish, and repeat the build")),
+                    Response::Tagged { bytes, size, tag } if size == listed && bytes.len() as u64 == length => Ok((bytes, tag)),
+                    _ => Err(io::Error::other(REPLACED)),
                 }
             };
             let mut task = JoinSet::new();
@@ -222,7 +242,11 @@ impl Read for Pieces<'_> {
             self.ask_ahead();
             let Some(mut task) = self.under_way.pop_front() else { return Ok(0) };
             let fetched = self.object.bucket.runtime.block_on(task.join_next()).expect("each set has one task");
-            self.piece = fetched.map_err(io::Error::other)??;
+            let (piece, tag) = fetched.map_err(io::Error::other)??;
+            if !self.object.is_unchanged(&tag).map_err(io::Error::other)? {
+                return Err(io::Error::other(REPLACED));
+            }
+            self.piece = piece;
         }
         let length = self.piece.len().min(buffer.len());
         self.piece.copy_to_slice(&mut buffer[..length]);

@@ -161,7 +161,7 @@ impl Step {
             Request::BeginUpload { .. } | Request::PutPart { .. } | Request::AbortUpload { .. } | Request::ListUploads { .. } => {
                 return None;
             }
-            Request::Get { .. } | Request::Head { .. } | Request::List { .. } => return None,
+            Request::Get { .. } | Request::GetTagged { .. } | Request::Head { .. } | Request::List { .. } => return None,
             // No node asks for these.
             Request::Copy { .. } | Request::Delete { .. } => return None,
         };

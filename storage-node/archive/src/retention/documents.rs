@@ -31,7 +31,7 @@ impl Source {
         while let Some(page) = pages.next().await {
             let is_last = page.last().is_some_and(|last| last.key >= self.cluster_key(obsolete.end));
             let mut puts = Vec::new();
-            for Listed { key, size } in page {
+            for Listed { key, size, .. } in page {
                 if size != TOMBSTONE_BYTES && matches!(at.path.parse(&key), Ok(Name::Cluster(_, number)) if obsolete.contains(&number)) {
                     puts.push(client.ask(&at.place, Request::put(key, ClusterDocument::TOMBSTONE)));
                 }

@@ -58,7 +58,7 @@ impl<S> CountingObjects<S> {
         counts.bytes_put += request.size();
         let counter = match request {
             Request::Put { .. } | Request::BeginUpload { .. } | Request::PutPart { .. } | Request::FinishUpload { .. } => &mut counts.puts,
-            Request::Get { .. } => &mut counts.gets,
+            Request::Get { .. } | Request::GetTagged { .. } => &mut counts.gets,
             Request::Head { .. } => &mut counts.heads,
             Request::List { .. } | Request::ListUploads { .. } => &mut counts.lists,
             Request::Copy { .. } => &mut counts.copies,

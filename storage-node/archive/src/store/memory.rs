@@ -114,6 +114,10 @@ impl State {
                 let bytes = self.objects.get(&key).ok_or_else(|| ObjectError::not_found(&key))?;
                 Ok(Response::Bytes { bytes: cut(bytes, range), size: bytes.len() as u64 })
             }
+            Request::GetTagged { key, range } => {
+                let bytes = self.objects.get(&key).ok_or_else(|| ObjectError::not_found(&key))?;
+                Ok(Response::Tagged { bytes: cut(bytes, range), size: bytes.len() as u64, tag: crc32fast::hash(bytes).to_string() })
+            }
             Request::Head { key } => {
                 let bytes = self.objects.get(&key).ok_or_else(|| ObjectError::not_found(&key))?;
                 Ok(Response::Size { size: bytes.len() as u64 })
@@ -150,7 +154,7 @@ impl State {
         };
         let mut found = self.objects.range::<str, _>((from, Bound::Unbounded)).take_while(|(key, _)| key.starts_with(prefix));
         let objects: Vec<Listed> =
-            found.by_ref().take(PAGE_LENGTH).map(|(key, bytes)| Listed { key: key.clone(), size: bytes.len() as u64 }).collect();
+            found.by_ref().take(PAGE_LENGTH).map(|(key, bytes)| Listed { key: key.clone(), size: bytes.len() as u64, tag: None }).collect();
         Response::Page { objects, more: found.next().is_some() }
     }
 

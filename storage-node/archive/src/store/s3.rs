@@ -97,11 +97,13 @@ impl Objects for S3Objects {
 async fn answer(client: &Client, store: &S3Objects, request: Request, what: &str) -> Result<Response, ObjectError> {
     let bucket = &store.settings.bucket;
     match request {
-        Request::Get { key, range } => get(client, store, key, range, what).await,
-        Request::Head { key } => match get(client, store, key, Range::From { offset: 0, length: 1 }, what).await? {
-            Response::Bytes { size, .. } => Ok(Response::Size { size }),
-            _ => Err(not_s3(what)),
-        },
+        Request::Get { key, range } => get(client, store, key, range, what).await.map(|(bytes, size, _)| Response::Bytes { bytes, size }),
+        Request::GetTagged { key, range } => {
+            get(client, store, key, range, what).await.map(|(bytes, size, tag)| Response::Tagged { bytes, size, tag })
+        }
+        Request::Head { key } => {
+            get(client, store, key, Range::From { offset: 0, length: 1 }, what).await.map(|(_, size, _)| Response::Size { size })
+        }
         Request::List { prefix, after } => list(client, bucket, prefix, after, what).await,
         Request::Delete { key } => {
             removed(client.delete_object().bucket(bucket).key(key).send().await.map_err(|error| classify(&error, what)))
@@ -123,7 +125,8 @@ fn removed<T>(answered: Result<T, ObjectError>) -> Result<Response, ObjectError>
     }
 }
 
-async fn get(client: &Client, store: &S3Objects, key: String, range: Range, what: &str) -> Result<Response, ObjectError> {
+/// The bytes in a range, and the size and ETag of their object.
+async fn get(client: &Client, store: &S3Objects, key: String, range: Range, what: &str) -> Result<(Bytes, u64, String), ObjectError> {
     let bucket = &store.settings.bucket;
     let (header, bytes_max) = match range {
         Range::All => (None, store.settings.options.object_bytes_max.unwrap_or(u64::MAX)),
@@ -139,18 +142,17 @@ async fn get(client: &Client, store: &S3Objects, key: String, range: Range, what
                 Some(total) => total,
                 None => head(client, bucket, key, what).await?,
             };
-            return Ok(Response::Bytes { bytes: Bytes::new(), size });
+            return Ok((Bytes::new(), size, String::new()));
         }
         Err(error) => return Err(classify(&error, what)),
     };
-    if output.e_tag().is_none() {
-        return Err(not_s3(what));
-    }
+    let tag = output.e_tag().ok_or_else(|| not_s3(what))?.to_owned();
     // The answer to a PUT proves nothing: R2 names a version there, and keeps none.
     store.is_versioned.store(output.version_id().is_some_and(|version| !["", "null"].contains(&version)), Relaxed);
     let (size, expected) = sizes(&output);
     let bytes = read_body(output.body, expected, bytes_max, what).await?;
-    Ok(Response::Bytes { size: size.unwrap_or(bytes.len() as u64), bytes })
+    let size = size.unwrap_or(bytes.len() as u64);
+    Ok((bytes, size, tag))
 }
 
 /// The size of an object that is known to be there.
@@ -183,7 +185,8 @@ async fn list(client: &Client, bucket: &str, prefix: String, mut after: Option<S
         let more = output.is_truncated == Some(true);
         let size = |size: Option<i64>| size.and_then(|size| u64::try_from(size).ok()).unwrap_or(0);
         let found = output.contents.unwrap_or_default().into_iter();
-        let objects: Vec<Listed> = found.filter_map(|object| Some(Listed { key: object.key?, size: size(object.size) })).collect();
+        let objects: Vec<Listed> =
+            found.filter_map(|object| Some(Listed { key: object.key?, size: size(object.size), tag: object.e_tag })).collect();
         if !more || !objects.is_empty() {
             return Ok(Response::Page { objects, more });
         }

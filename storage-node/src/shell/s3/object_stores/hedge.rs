@@ -20,7 +20,7 @@ pub(super) fn weight(request: &Request) -> Option<u32> {
         Request::Put { bytes, .. } => bytes.len() as u64,
         // A restore reads whole log objects this way, and its replay waits for each.
         Request::Get { range: Range::Last(length), .. } => return u32::try_from(length.div_ceil(limits::HEDGED_BYTES_MAX).max(1)).ok(),
-        Request::Get { range: Range::From { length, .. }, .. } => *length,
+        Request::Get { range: Range::From { length, .. }, .. } | Request::GetTagged { range: Range::From { length, .. }, .. } => *length,
         // Every upload of log waits for these.
         Request::Head { .. } => 0,
         Request::Get { key, .. } if key.ends_with("/OWNER") => 0,

@@ -59,7 +59,7 @@ pub(super) fn operation(request: &Request) -> &'static str {
         Request::FinishUpload { .. } => "CompleteMultipartUpload",
         Request::AbortUpload { .. } => "AbortMultipartUpload",
         Request::ListUploads { .. } => "ListMultipartUploads",
-        Request::Get { .. } => "GetObject",
+        Request::Get { .. } | Request::GetTagged { .. } => "GetObject",
         Request::Head { .. } => "HeadObject",
         Request::List { .. } => "ListObjectsV2",
         Request::Copy { .. } => "CopyObject",
