@@ -73,6 +73,9 @@ pub const RETRY_MS_MIN: u64 = 100;
 /// The longest pause, in milliseconds: a mended store is noticed within this time.
 pub const RETRY_MS_MAX: u64 = 5_000;
 
+/// Minimum time between two writes to one key on Google Cloud Storage and R2, in milliseconds.
+pub const KEY_WRITE_PERIOD_MS: u64 = 1_000;
+
 /// How long a cluster or child document that was not written waits for the next attempt, in milliseconds.
 pub const PUBLISH_RETRY_MS: u64 = 1_000;
 

@@ -62,6 +62,11 @@ impl Backoff {
         self.due_ms = now_ms + pause_ms;
     }
 
+    /// Ends the current pause at `due_ms` at the latest.
+    pub(crate) fn shorten(&mut self, due_ms: u64) {
+        self.due_ms = self.due_ms.min(due_ms);
+    }
+
     /// The store answers again.
     pub(crate) fn succeed(&mut self) {
         *self = Backoff::default();

@@ -14,7 +14,7 @@ use crate::{
         layout::{LifeId, Name},
         log_object::{EMPTY_BYTES, LogPlace},
     },
-    limits::{BEAT_PERIOD_MS, CHECK_FRESH_MS, CHECK_PERIOD_MS},
+    limits::{BEAT_PERIOD_MS, CHECK_FRESH_MS, CHECK_PERIOD_MS, KEY_WRITE_PERIOD_MS},
     store::{ErrorClass, ObjectError, Range, Request, Response},
     task::calls::Backoff,
 };
@@ -265,7 +265,14 @@ impl Guard {
 
     pub(super) fn beat_written(&mut self, now_ms: u64, answered: Answered) -> Result<(), ObjectError> {
         (self.beating, self.beat_ms) = (false, answered.is_ok().then_some(now_ms));
-        answered.inspect_err(|_| self.beat_backoff.fail(now_ms))?;
+        if let Err(error) = answered {
+            self.beat_backoff.fail(now_ms);
+            // Nodes that start together take turns at this key, and archive nothing until then. Longer pauses would leave turns unused.
+            if error.class == ErrorClass::Throttled {
+                self.beat_backoff.shorten(now_ms + KEY_WRITE_PERIOD_MS);
+            }
+            return Err(error);
+        }
         self.has_written = true;
         self.beat_backoff.succeed();
         Ok(())
