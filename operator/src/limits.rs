@@ -161,6 +161,9 @@ pub const PROBE_PERIOD: Duration = Duration::from_secs(30);
 /// The largest object that the operator reads whole, in bytes. A checkpoint document of terabytes takes about 11 MB.
 pub const OBJECT_BYTES_MAX: u64 = 64 << 20;
 
+/// Maximum number of attempts at one request of a probe, while the store throttles it.
+pub const PROBE_ATTEMPTS_MAX: u32 = 3;
+
 /// How often a bucket is probed that fails: a mended one is noticed within this time.
 pub const PROBE_PERIOD_FAILING: Duration = Duration::from_secs(10);
 

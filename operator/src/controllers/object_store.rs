@@ -11,14 +11,17 @@ use crate::{
     bucket_access::unverified_change,
     context::{Context, within_deadline},
     error::Error,
-    limits::{PROBE_PERIOD, PROBE_PERIOD_FAILING},
+    limits::{PROBE_ATTEMPTS_MAX, PROBE_PERIOD, PROBE_PERIOD_FAILING},
     observe,
     status::{self, Change},
 };
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 use kube::{ResourceExt, runtime::controller::Action};
 use std::{sync::Arc, time::Duration};
-use strata_archive::store::{ErrorClass as Class, ObjectError, Objects, Request, Response};
+use strata_archive::{
+    limits::KEY_WRITE_PERIOD_MS,
+    store::{ErrorClass as Class, ObjectError, Objects, Request, Response},
+};
 use strata_crds::{ErrorClass, KVObjectStore, KVObjectStoreStatus, Problem};
 
 /// One pass over one KVObjectStore.
@@ -41,7 +44,7 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
             let (bucket, key) = (bucket::objects(access, &access.place), format!("strata-probe/{}", store.uid().unwrap_or_default()));
             let depth = depth(now, &store, &access.version);
             let probed = match probe(&*bucket, &key, depth).await {
-                Err(error) if matches!(error.class, Class::Internal | Class::Throttled) => probe(&*bucket, &key, depth).await,
+                Err(error) if error.class == Class::Internal => probe(&*bucket, &key, depth).await,
                 probed => probed,
             };
             probed
@@ -100,20 +103,32 @@ pub fn depth(now: Timestamp, store: &KVObjectStore, version: &str) -> Depth {
     }
 }
 
+/// Repeats a throttled request after a pause. A probe changes its key up to three times, and some stores allow one change a second.
+#[expect(clippy::disallowed_methods, reason = "no event tells when a store accepts the next write")]
+async fn ask(store: &dyn Objects, request: Request) -> Result<Response, ObjectError> {
+    for _ in 1..PROBE_ATTEMPTS_MAX {
+        match store.call(request.clone()).await {
+            Err(error) if error.class == Class::Throttled => tokio::time::sleep(Duration::from_millis(KEY_WRITE_PERIOD_MS)).await,
+            answered => return answered,
+        }
+    }
+    store.call(request).await
+}
+
 /// Uploads an object in one part. An upload that fails is aborted.
 async fn probe_multipart(store: &dyn Objects, key: &str, text: &'static [u8]) -> Result<(), ObjectError> {
     let unexpected = || ObjectError::new(Class::NotS3, format!("{key}: an unexpected answer"));
-    let Response::UploadBegun { upload } = store.call(Request::BeginUpload { key: key.to_owned() }).await? else {
+    let Response::UploadBegun { upload } = ask(store, Request::BeginUpload { key: key.to_owned() }).await? else {
         return Err(unexpected());
     };
     let finished = async {
         let put = Request::put_part(key, &upload, 1, text.into());
-        let Response::PartPut { part } = store.call(put).await? else { return Err(unexpected()) };
-        store.call(Request::FinishUpload { key: key.to_owned(), upload: upload.clone(), parts: vec![part] }).await
+        let Response::PartPut { part } = ask(store, put).await? else { return Err(unexpected()) };
+        ask(store, Request::FinishUpload { key: key.to_owned(), upload: upload.clone(), parts: vec![part] }).await
     };
     let finished = finished.await;
     if finished.is_err() {
-        let _best_effort = store.call(Request::AbortUpload { key: key.to_owned(), upload }).await;
+        let _best_effort = ask(store, Request::AbortUpload { key: key.to_owned(), upload }).await;
     }
     finished.map(drop)
 }
@@ -122,17 +137,17 @@ async fn probe_multipart(store: &dyn Objects, key: &str, text: &'static [u8]) ->
 pub async fn probe(store: &dyn Objects, key: &str, depth: Depth) -> Result<(), ObjectError> {
     let text = b"Written and deleted by the operator, to see whether the bucket answers.\n".as_slice();
     // The list comes first: SeaweedFS creates a misspelt bucket at the first PUT, and a cluster would then begin empty in it.
-    store.call(Request::List { prefix: key.to_owned(), after: None }).await?;
+    ask(store, Request::List { prefix: key.to_owned(), after: None }).await?;
     if depth == Depth::List {
         return Ok(());
     }
-    store.call(Request::put(key, text)).await?;
-    match store.call(Request::get(key)).await? {
+    ask(store, Request::put(key, text)).await?;
+    match ask(store, Request::get(key)).await? {
         Response::Bytes { bytes, .. } if bytes == text => {}
         _ => return Err(ObjectError::damaged(key, "the bytes read differ from those written")),
     }
     let in_parts = if depth == Depth::Multipart { probe_multipart(store, key, text).await } else { Ok(()) };
-    store.call(Request::Delete { key: key.to_owned() }).await?;
+    ask(store, Request::Delete { key: key.to_owned() }).await?;
     let remedy = "checkpoints need multipart uploads: allow them, or set spec.omitMultipartChecksums if the store refuses their checksums";
     in_parts.map_err(|error| ObjectError::new(error.class, format!("{}; {remedy}", error.message)))
 }
