@@ -152,7 +152,7 @@ pub struct PodFact {
     pub is_crashed: bool,
     /// The error with which its node exited, while it does not run.
     pub last_error: Option<String>,
-    /// Whether none of its containers ever ran: it waits for a machine, a volume, an image or a Secret.
+    /// Whether its node never ran: it waits for a machine, a volume, an image or a Secret.
     pub is_idle: bool,
     /// The machine that it was placed on; empty before that.
     pub machine: String,

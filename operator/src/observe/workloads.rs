@@ -80,7 +80,8 @@ pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeCl
     let set = sets.iter().find(|set| set.labels().get(LABEL_ZONE) == zone);
     // Before the set's controller has seen the newest template, nothing can be said of its pods.
     let wanted = set.filter(|set| is_observed(set)).and_then(|set| set.status.as_ref()?.update_revision.clone());
-    let statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
+    // A service mesh may inject a container, which runs or crashes whatever the node does.
+    let node = node_status(pod);
     // A container that ran once comes back by itself, from the image that it had.
     let has_run = |status: &ContainerStatus| {
         let is_past = |state: &ContainerState| state.running.is_some() || state.terminated.is_some();
@@ -91,7 +92,7 @@ pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeCl
     let phase = pod.status.as_ref().and_then(|status| status.phase.clone());
     let mut fact = PodFact {
         waits: unschedulable(pod).or(phase.filter(|phase| phase != "Running")),
-        is_idle: pod.metadata.deletion_timestamp.is_none() && !statuses.clone().any(has_run),
+        is_idle: pod.metadata.deletion_timestamp.is_none() && !node.is_some_and(has_run),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()).unwrap_or_default(),
         is_outdated: wanted.is_some_and(|wanted| pod.labels().get("controller-revision-hash") != Some(&wanted)),
         configuration: configuration(pod),
@@ -103,17 +104,21 @@ pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeCl
         held_back: held_back(pod),
         ..PodFact::default()
     };
-    for status in statuses {
+    if let Some(status) = node {
         let waiting = status.state.as_ref().and_then(|state| state.waiting.as_ref());
         let reason = waiting.and_then(|waiting| waiting.reason.clone());
-        fact.is_crashed |= reason.as_deref() == Some("CrashLoopBackOff");
+        fact.is_crashed = reason.as_deref() == Some("CrashLoopBackOff");
         fact.waits = reason.or(fact.waits);
-        fact.last_error = last_error(status).or(fact.last_error);
+        fact.last_error = last_error(status);
         let running = status.state.as_ref().and_then(|state| state.running.as_ref()).filter(|_| status.restart_count == 0);
         fact.started = running.and_then(|running| Some(running.started_at.as_ref()?.0));
     }
     fact.waits = waiting_sidecar(pod).or(fact.waits);
     fact
+}
+
+fn node_status(pod: &Pod) -> Option<&ContainerStatus> {
+    pod.status.as_ref()?.container_statuses.iter().flatten().find(|status| status.name == names::CONTAINER_NODE)
 }
 
 fn configuration(pod: &Pod) -> Option<String> {
@@ -124,7 +129,7 @@ fn configuration(pod: &Pod) -> Option<String> {
 /// The sidecars or readiness gates that keep a pod out of its Service while its node is ready.
 fn held_back(pod: &Pod) -> Option<String> {
     let status = pod.status.as_ref()?;
-    let is_node_ready = status.container_statuses.iter().flatten().any(|status| status.name == names::CONTAINER_NODE && status.ready);
+    let is_node_ready = node_status(pod).is_some_and(|node| node.ready);
     let ready = status.conditions.iter().flatten().find(|condition| condition.type_ == "Ready")?;
     let is_held = matches!(ready.reason.as_deref(), Some("ContainersNotReady" | "ReadinessGatesNotReady"));
     ready.message.clone().filter(|_| is_node_ready && is_held)
