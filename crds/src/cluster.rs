@@ -371,7 +371,7 @@ pub struct Resources {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Amounts {
-    /// CPU cores, such as `2` or `500m`. Default: not set.
+    /// CPU cores, such as `2`, `500m` or `"0.5"`; a fraction needs the quotes. Default: not set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = is_quantity("cpu"))]
     pub cpu: Option<Size>,

@@ -22,6 +22,7 @@ pub fn definitions() -> Vec<(&'static str, CustomResourceDefinition)> {
         let mut value = serde_json::to_value(definition).expect("a definition is JSON");
         unwrap_descriptions(&mut value);
         bound_ports(&mut value);
+        allow_integer_resources(&mut value);
         for field in EMBEDDING {
             let fields =
                 value.pointer_mut(&format!("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/{field}/properties"));
@@ -57,6 +58,17 @@ fn bound_ports(value: &mut Value) {
         }),
         Value::Array(items) => items.iter_mut().for_each(bound_ports),
         _ => {}
+    }
+}
+
+/// Lets CPU and memory be integers, as in a pod. Other sizes are written with a unit.
+fn allow_integer_resources(definition: &mut Value) {
+    let resources = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/resources";
+    for (bound, name) in [("requests", "cpu"), ("requests", "memory"), ("limits", "cpu"), ("limits", "memory")] {
+        if let Some(Value::Object(field)) = definition.pointer_mut(&format!("{resources}/properties/{bound}/properties/{name}")) {
+            field.remove("type");
+            field.insert("x-kubernetes-int-or-string".to_owned(), true.into());
+        }
     }
 }
 

@@ -2,13 +2,24 @@
 
 use kube::core::Rule;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de::Error};
+use serde_json::Value;
 use std::borrow::Cow;
 
 /// An amount: of bytes with a unit, such as `20Gi` or `500M`, or of processors, such as `2` or `500m`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct Size(pub String);
+
+impl<'de> Deserialize<'de> for Size {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Size, D::Error> {
+        match Value::deserialize(deserializer)? {
+            Value::String(text) => Ok(Size(text)),
+            Value::Number(number) => Ok(Size(number.to_string())),
+            other => Err(D::Error::custom(format!("{other} is neither a string nor a number"))),
+        }
+    }
+}
 
 /// A length of time, such as `1s`, `500ms` or `6h`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,7 +91,7 @@ pub(crate) fn is_rate(field: &str) -> Rule {
 
 /// The rule of an amount that Kubernetes itself interprets.
 pub(crate) fn is_quantity(field: &str) -> Rule {
-    Rule::new("isQuantity(self)")
+    Rule::new("type(self) == int || isQuantity(self)")
         .message(format!("{field} is not a quantity: write a number with or without a unit, such as 2, 500m or 8Gi").as_str())
 }
 
