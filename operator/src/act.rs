@@ -153,8 +153,31 @@ async fn apply(context: &Context, seen: &Seen, object: &DynamicObject) -> Result
     let mut object = object.clone();
     object.metadata.uid = seen.uids.get(&(types.kind.clone(), name.clone())).cloned();
     let options = PatchParams { force: object.metadata.uid.is_some(), ..PatchParams::apply(FIELD_MANAGER) };
-    api.patch(&name, &options, &Patch::Apply(object)).await?;
+    let written = api.patch(&name, &options, &Patch::Apply(&object)).await;
+    if let Err(error) = written {
+        let found = context.sources.live().metadata(&resource, &name);
+        keep_owners(&mut object.metadata, error.into(), found).await?;
+        api.patch(&name, &options, &Patch::Apply(&object)).await?;
+    }
     tracing::info!(kind = types.kind, name, "applied");
+    Ok(())
+}
+
+/// Prepares a second write that leaves the object's owners as they are, or returns the error of the first if owners cannot be its cause.
+///
+/// With the admission plugin OwnerReferencesPermissionEnforcement, adopting an orphan takes the right to delete it. The operator lacks that for
+/// Secrets, ServiceAccounts and disruption budgets. Their labels still mark them as the cluster's.
+async fn keep_owners(
+    wanted: &mut ObjectMeta,
+    error: Error,
+    found: impl Future<Output = Result<Option<ObjectMeta>, Error>>,
+) -> Result<(), Error> {
+    let is_update = wanted.uid.is_some() || wanted.resource_version.is_some();
+    if !is_update || !error.is_forbidden() {
+        return Err(error);
+    }
+    let found = found.await?.filter(|found| found.owner_references != wanted.owner_references);
+    wanted.owner_references = found.ok_or(error)?.owner_references;
     Ok(())
 }
 
@@ -248,11 +271,16 @@ async fn write_secret(context: &Context, seen: &Seen, name: String, entries: &En
     let api: Api<Secret> = Api::namespaced(context.client.clone(), &context.settings.namespace);
     let data = entries.iter().map(|(key, text)| (key.clone(), ByteString(text.clone().into_bytes()))).collect();
     let metadata = ObjectMeta { resource_version: version, ..resources::metadata(cluster, name.clone()) };
-    let secret = Secret { metadata, data: Some(data), ..Secret::default() };
-    if secret.metadata.resource_version.is_some() {
-        api.replace(&name, &PostParams::default(), &secret).await?;
+    let mut secret = Secret { metadata, data: Some(data), ..Secret::default() };
+    let written = if secret.metadata.resource_version.is_some() {
+        api.replace(&name, &PostParams::default(), &secret).await
     } else {
-        api.create(&PostParams::default(), &secret).await?;
+        api.create(&PostParams::default(), &secret).await
+    };
+    if let Err(error) = written {
+        let found = async { Ok::<_, Error>(api.get_opt(&name).await?.map(|found| found.metadata)) };
+        keep_owners(&mut secret.metadata, error.into(), found).await?;
+        api.replace(&name, &PostParams::default(), &secret).await?;
     }
     tracing::info!(name, "Secret written");
     Ok(())
