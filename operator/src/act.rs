@@ -329,8 +329,9 @@ async fn delete<K>(api: &Api<K>, seen: &Seen, kind: &str, name: &str, options: D
 where
     K: Clone + Debug + DeserializeOwned,
 {
-    let uid = seen.uids.get(&(kind.to_owned(), name.to_owned())).cloned();
-    match api.delete(name, &options.preconditions(Preconditions { uid, resource_version: None })).await {
+    // An object that was not seen as the cluster's may be a user's.
+    let Some(uid) = seen.uids.get(&(kind.to_owned(), name.to_owned())).cloned() else { return Ok(false) };
+    match api.delete(name, &options.preconditions(Preconditions { uid: Some(uid), resource_version: None })).await {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(false),
         Err(error) => Err(error.into()),

@@ -61,7 +61,8 @@ pub async fn run(context: Arc<Context>) {
         parts::<Deployment>(&context).run(caches).boxed(),
         parts::<Service>(&context).run(caches).boxed(),
         parts::<ConfigMap>(&context).run(caches).boxed(),
-        parts::<ServiceAccount>(&context).run(caches).boxed(),
+        // One that a user has prepared has no label.
+        Watch::<ServiceAccount>::new(context.sources.api()).run(caches).boxed(),
         parts::<PodDisruptionBudget>(&context).run(caches).boxed(),
         parts::<NetworkPolicy>(&context).run(caches).boxed(),
     ];

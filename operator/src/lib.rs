@@ -12,7 +12,7 @@
 //! - [`observe`], [`decide`] and [`act`] do not import each other. [`controllers`] hand the result of each to the next.
 //! - No decision depends on what an earlier pass remembers. Routine follows from watch caches ([`cache`]); what begins or destroys something follows
 //!   from live reads.
-//! - An object that is not the cluster's own is never changed, mounted or deleted ([`ownership`]).
+//! - An object that is not the cluster's own is never changed or deleted ([`ownership`]).
 //! - What orders follow from (incarnation, epoch, plan) is persisted under a resourceVersion precondition first ([`state`]), and the pass ends there.
 //! - What the API server rejects is said in the status, in its words, and keeps nothing else from being done.
 //! - No plan is acted on that `planner::check` objects to.

@@ -41,13 +41,15 @@ pub struct Observation {
     pub applied: BTreeMap<(String, String), String>,
     /// Objects that have a name which the cluster needs, and belong to somebody else: kind and name.
     pub foreign: BTreeSet<(String, String)>,
+    /// Whether a user has made the nodes' ServiceAccount. It is used as it is.
+    pub has_prepared_account: bool,
     /// Services of the cluster that select none of its pods, as after another Service of their name was applied over them.
     pub astray_services: Vec<String>,
     /// The `loadBalancerSourceRanges` of the Services that have any, by name.
     pub source_ranges: BTreeMap<String, Vec<String>>,
     /// The StatefulSets that exist, by name.
     pub sets: BTreeMap<String, SetFact>,
-    /// The volume claims that exist, by name.
+    /// The volume claims with the cluster's label, by name. A pod may also run on one that a user has prepared without it.
     pub claims: BTreeMap<String, ClaimFact>,
     /// What orders follow from; none where nothing was persisted for this KVCluster. The error says why it cannot be read.
     pub state: Result<Option<OperatorState>, String>,
@@ -241,6 +243,7 @@ impl Observation {
             defaults: Defaults { node_image: String::new(), operator_namespace: None },
             applied: BTreeMap::new(),
             foreign: BTreeSet::new(),
+            has_prepared_account: false,
             astray_services: Vec::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),

@@ -55,6 +55,7 @@ pub async fn observe(context: &Context, reader: Reader<'_>, name: &str) -> Resul
     let mut applied = Applied::default();
     let addresses = read_workloads(reader, &mut seen, &mut applied).await?;
     applied.read(reader, &names).await?;
+    seen.has_prepared_account = applied.has_prepared_account;
     (seen.applied, seen.source_ranges, seen.astray_services) = (applied.fingerprints, applied.source_ranges, applied.astray_services);
     (seen.reports, seen.unreached) = reports(client.as_ref(), &addresses).await;
     seen.now = Timestamp::now();

@@ -1,9 +1,16 @@
-//! Which objects of a namespace belong to a cluster. The operator changes, mounts and deletes no others.
+//! Which objects of a namespace belong to a cluster. The operator changes and deletes no others, and uses only
+//! the ServiceAccount and the volume claims that a user has prepared.
 
 use crate::names::{FIELD_MANAGER, LABEL_CLUSTER, LABEL_MANAGED_BY, Names};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta, OwnerReference};
 use kube::Resource;
 use strata_crds::KVCluster;
+
+/// The programs that run the StatefulSet controller: in Kubernetes, k3s and MicroK8s.
+const CONTROLLER_MANAGERS: [&str; 3] = ["kube-controller-manager", "k3s", "kubelite"];
+
+/// The usual labels for the name of an application.
+const APPLICATION_LABELS: [&str; 3] = ["app.kubernetes.io/name", "app", "k8s-app"];
 
 /// Whether the operator made an object for a KVCluster of this name.
 ///
@@ -24,6 +31,26 @@ pub fn is_labelled(names: &Names, object: &ObjectMeta) -> bool {
     label(object, LABEL_CLUSTER) == Some(&names.cluster)
 }
 
+/// Whether a volume claim that lacks the cluster's label shows that it belongs to something else. Otherwise a user has prepared it for the cluster.
+pub fn is_foreign_claim(claim: &ObjectMeta) -> bool {
+    // With `deletionPolicy.volumes: Delete`, Kubernetes gives a prepared claim to the cluster's StatefulSet, whose name is checked by itself.
+    let set = claim.name.as_deref().and_then(|name| Some(name.strip_prefix("data-")?.rsplit_once('-')?.0));
+    let is_other = |owner: &OwnerReference| owner.kind != "StatefulSet" || Some(owner.name.as_str()) != set;
+    claim.owner_references.iter().flatten().any(is_other)
+        || label(claim, LABEL_CLUSTER).is_some()
+        || APPLICATION_LABELS.iter().any(|key| label(claim, key).is_some_and(|name| name != "strata"))
+        || is_from_template(claim) == Some(true)
+}
+
+/// Whether Kubernetes created a volume claim from a template. `None` without managed fields, which the watch caches drop.
+pub fn is_from_template(claim: &ObjectMeta) -> Option<bool> {
+    // The field is required and immutable, so the claim's creator has set it.
+    let is_creator =
+        |entry: &&ManagedFieldsEntry| entry.fields_v1.as_ref().is_some_and(|fields| fields.0.pointer("/f:spec/f:accessModes").is_some());
+    let creator = claim.managed_fields.iter().flatten().find(is_creator)?;
+    Some(CONTROLLER_MANAGERS.contains(&creator.manager.as_deref()?))
+}
+
 fn label<'a>(object: &'a ObjectMeta, key: &str) -> Option<&'a str> {
     object.labels.as_ref()?.get(key).map(String::as_str)
 }
@@ -32,6 +59,24 @@ fn label<'a>(object: &'a ObjectMeta, key: &str) -> Option<&'a str> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn a_claim_is_prepared_unless_it_shows_another_use() {
+        let owned = |kind: &str| json!({"ownerReferences": [{"apiVersion": "v1", "kind": kind, "name": "billing", "uid": "1"}]});
+        let made_by = |manager: &str| json!({"managedFields": [{"manager": manager, "fieldsV1": {"f:spec": {"f:accessModes": {}}}}]});
+        for (mut claim, is_foreign) in [
+            (made_by("kubectl-create"), false),
+            (json!({"labels": {"app.kubernetes.io/managed-by": "Helm", "app": "strata"}}), false),
+            (owned("StatefulSet"), false),
+            (owned("Database"), true),
+            (made_by("kube-controller-manager"), true),
+            (json!({"labels": {"app.kubernetes.io/name": "postgresql"}}), true),
+            (json!({"labels": {"strata.dev/cluster": "other"}}), true),
+        ] {
+            claim["name"] = json!("data-billing-0");
+            assert_eq!(is_foreign_claim(&serde_json::from_value(claim.clone()).expect("metadata")), is_foreign, "{claim}");
+        }
+    }
 
     #[test]
     fn the_controller_decides_and_labels_do_where_there_is_none() {

@@ -118,5 +118,12 @@ fn claimed(seen: &Observation, needed: &Needed, first: &str) -> i32 {
     let ordinal = |name: &String| name.strip_prefix(&prefix)?.parse::<i32>().ok();
     let claims = seen.claims.iter().filter_map(|(name, claim)| Some((ordinal(name)?, claim)));
     let staying = claims.filter(|(ordinal, claim)| !claim.is_going || !needed.spares(seen, &format!("{set}{ordinal}")));
-    staying.map(|(ordinal, _)| ordinal).max().map_or(0, |last| last.saturating_add(1))
+    // A claim that a user has prepared is not seen and never deleted, so only its store tells whether the pod may go.
+    let size = set.strip_suffix('-').and_then(|set| seen.sets.get(set)?.nodes).unwrap_or(0);
+    let prepared = seen.stores().into_keys().filter_map(|pod| {
+        let claim = claim_of(&pod);
+        let ordinal = ordinal(&claim).filter(|ordinal| *ordinal < size || seen.pods.contains_key(&pod))?;
+        (!seen.claims.contains_key(&claim) && !needed.spares(seen, &pod)).then_some(ordinal)
+    });
+    staying.map(|(ordinal, _)| ordinal).chain(prepared).max().map_or(0, |last| last.saturating_add(1))
 }

@@ -53,7 +53,11 @@ pub(super) fn wanted(seen: &Observation) -> (Vec<DynamicObject>, Kept) {
     let store = |name: &String| seen.stores.get(name).and_then(|store| store.verified.as_ref().or(store.spec.as_ref()));
     let archive = seen.cluster.archive_store_name().and_then(store);
     let source = seen.cluster.spec.bootstrap.source_store_ref.as_ref().and_then(|source| store(&source.name));
-    (resources::objects(&seen.cluster, resources::Stores { archive, source }, &seen.defaults, &kept), kept)
+    let mut objects = resources::objects(&seen.cluster, resources::Stores { archive, source }, &seen.defaults, &kept);
+    if seen.has_prepared_account {
+        objects.retain(|object| object.types.as_ref().is_none_or(|types| types.kind != "ServiceAccount"));
+    }
+    (objects, kept)
 }
 
 /// What the operator made, and is not declared any more. Copies that people made of it have other names.

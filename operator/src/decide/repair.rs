@@ -8,7 +8,13 @@ pub(super) mod quarantine;
 pub(super) mod total_loss;
 pub(super) mod unfinished;
 
-use crate::{decision::Act, life::Life, observation::Observation, places, tables, view};
+use crate::{
+    decision::{Act, Decision},
+    life::Life,
+    names::{LABEL_CLUSTER, Names},
+    observation::Observation,
+    places, tables, view,
+};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeSet;
 use strata_base::ShardId;
@@ -50,8 +56,18 @@ fn tell(seen: &Observation, status: &mut KVClusterStatus, class: ErrorClass, fin
     status.problems.push(Problem { class, message: format!("{finding}{rest}"), retryable: true, since, attempts: 1 });
 }
 
-/// Deletes a pod and its claim, so that the StatefulSet makes both anew.
-fn replace_volume(seen: &Observation, pod: &str) -> [Act; 2] {
+/// Deletes a pod and its claim, so that the StatefulSet makes both anew. A claim that a user has prepared stays.
+fn replace_volume(seen: &Observation, pod: &str, decision: &mut Decision) {
     let (claim, pod) = (places::claim_of(pod), pod.to_owned());
-    [Act::Release { claim }, if seen.reports.contains_key(&pod) { Act::Restart { pod } } else { Act::Discard { pod } }]
+    if !seen.claims.contains_key(&claim) && seen.pods.get(&pod).is_some_and(|fact| !fact.machine.is_empty()) {
+        let label = format!("{LABEL_CLUSTER}={}", Names::of(&seen.cluster).cluster);
+        decision
+            .status
+            .waiting
+            .push(format!("{pod} needs a new volume: label the claim {claim} {label}, so that the operator may delete it"));
+        return;
+    }
+    decision
+        .acts
+        .extend([Act::Release { claim }, if seen.reports.contains_key(&pod) { Act::Restart { pod } } else { Act::Discard { pod } }]);
 }

@@ -10,7 +10,7 @@ use crate::{
 };
 use k8s_openapi::api::{
     apps::v1::{Deployment, StatefulSet},
-    core::v1::{ConfigMap, PersistentVolumeClaim, Service, ServiceAccount},
+    core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount},
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
@@ -27,6 +27,7 @@ pub(super) struct Applied {
     /// The labels of each pod. They must be known before [`Applied::read`].
     pub pod_labels: Vec<BTreeMap<String, String>>,
     pub astray_services: Vec<String>,
+    pub has_prepared_account: bool,
 }
 
 impl Applied {
@@ -45,7 +46,11 @@ impl Applied {
         let ranges = |service: Service| Some((service.name_any(), service.spec?.load_balancer_source_ranges?));
         self.source_ranges = services.into_iter().filter_map(ranges).collect();
         self.note(&list::<ConfigMap>(reader, names).await?);
-        self.note(&list::<ServiceAccount>(reader, names).await?);
+        let accounts = reader.list(|account: &ServiceAccount| account.name_any() == names.account()).await?;
+        self.has_prepared_account = accounts.iter().any(|account| !ownership::is_ours(names, &account.metadata));
+        if !self.has_prepared_account {
+            self.note(&accounts);
+        }
         self.note(&list::<PodDisruptionBudget>(reader, names).await?);
         self.note(&list::<NetworkPolicy>(reader, names).await?);
         match list::<Deployment>(reader, names).await {
@@ -85,15 +90,29 @@ pub async fn owners(reader: Reader<'_>, seen: &mut Seen, wanted: Vec<(String, St
         ApiResource::erase::<StatefulSet>(&()),
         claim.clone(),
     ];
+    let mut prepared = Vec::new();
     for (kind, name) in wanted {
         let resource = resources.iter().find(|resource| resource.kind == kind).expect("a cluster is made of these kinds");
         let Some(found) = reader.metadata(resource, &name).await? else { continue };
         let is_ours = if *resource == claim { ownership::is_labelled(&names, &found) } else { ownership::is_ours(&names, &found) };
         if is_ours {
             seen.uids.extend(found.uid.map(|uid| ((kind, name), uid)));
+        } else if *resource == claim && !ownership::is_foreign_claim(&found) {
+            prepared.push((kind, name));
         } else {
             seen.observation.foreign.insert((kind, name));
         }
     }
+    if !prepared.is_empty() {
+        let others = reader.list(|pod: &Pod| !ownership::is_labelled(&names, &pod.metadata)).await?;
+        seen.observation.foreign.extend(prepared.into_iter().filter(|(_, name)| others.iter().any(|pod| mounts(pod, name))));
+    }
     Ok(())
+}
+
+/// Whether a pod uses a volume claim. One that has ended, as after filling the volume, does not.
+fn mounts(pod: &Pod, claim: &str) -> bool {
+    let has_ended = matches!(pod.status.as_ref().and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed"));
+    let mut volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
+    !has_ended && volumes.any(|volume| volume.persistent_volume_claim.as_ref().is_some_and(|source| source.claim_name == claim))
 }

@@ -77,6 +77,13 @@ fn a_service_account_that_the_spec_names_is_the_users() {
 }
 
 #[test]
+fn a_prepared_service_account_is_used_and_not_written() {
+    let (seen, account) = (Observation { has_prepared_account: true, ..seen_after("") }, key("ServiceAccount", "orders-nodes"));
+    assert!(!unclaimed(&seen).contains(&account) && !applied(&seen).contains(&account));
+    assert!(applied(&seen).contains(&key("StatefulSet", "orders-a")));
+}
+
+#[test]
 fn a_pod_on_a_prepared_claim_stays_until_its_replicas_have_moved() {
     let mut seen = serving();
     // The operator does not see claims without the cluster's label.

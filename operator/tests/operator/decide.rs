@@ -139,6 +139,7 @@ impl World {
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: BTreeMap::new(),
             foreign: BTreeSet::new(),
+            has_prepared_account: false,
             astray_services: Vec::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),

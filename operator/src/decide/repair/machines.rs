@@ -93,7 +93,7 @@ pub(in crate::decide) fn resolve(seen: &Observation, is_safe: bool, decision: &m
         tell(seen, &mut decision.status, ErrorClass::MachineGone, &finding, if is_safe { "; the pod gets a new volume" } else { &kept });
         let is_due = is_gone(seen, pod) && !planted(Mistake::DeletedMachineAwaited);
         if is_due && (is_safe || planted(Mistake::StrandedVolumeUnsafe)) {
-            decision.acts.extend(replace_volume(seen, pod));
+            replace_volume(seen, pod, decision);
         }
     }
 }

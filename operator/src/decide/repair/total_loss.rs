@@ -161,7 +161,7 @@ pub(in crate::decide) fn resolve(seen: &Observation, life: &Life, epoch: Epoch, 
         Ok(Scope::Cluster) if is_due && !planted(Mistake::JoinedStoresKept) => {
             let used =
                 places(seen).into_iter().filter(|place| seen.reports.get(&place.pod).is_none_or(|report| report.state != NodeState::Empty));
-            decision.acts.extend(used.flat_map(|place| replace_volume(seen, &place.pod)));
+            used.for_each(|place| replace_volume(seen, &place.pod, decision));
             return true;
         }
         _ => {}

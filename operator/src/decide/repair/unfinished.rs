@@ -81,7 +81,7 @@ pub(in crate::decide) fn abandon(seen: &Observation, decision: &mut Decision) ->
         let is_planned = |store: StoreId| stuck.planned.iter().flat_map(|shard| &shard.members).any(|(_, planned)| *planned == store);
         let is_used =
             |pod: &String| seen.reports.get(pod).is_none_or(|report| report.state != NodeState::Empty || is_planned(report.store));
-        decision.acts.extend(places(seen).iter().filter(|place| is_used(&place.pod)).flat_map(|place| replace_volume(seen, &place.pod)));
+        places(seen).iter().filter(|place| is_used(&place.pod)).for_each(|place| replace_volume(seen, &place.pod, decision));
     }
     true
 }

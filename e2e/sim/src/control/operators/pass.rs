@@ -149,6 +149,7 @@ impl Process {
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
             applied: pass.applied.clone(),
             foreign: Default::default(),
+            has_prepared_account: false,
             astray_services: Vec::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
