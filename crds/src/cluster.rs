@@ -86,6 +86,7 @@ use std::collections::BTreeMap;
     ),
     validation = is_service_name(),
     validation = keeps_volumes(),
+    validation = keeps_class(),
     validation = may_add_archive(),
     validation = mirror::has_level_for_standby(),
     validation = keeps_archive()
@@ -335,23 +336,28 @@ fn leaves_room_for_data() -> Rule {
 /// The volume of each node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = keeps_class())]
 pub struct Storage {
     /// Size of each volume, such as `20Gi`. You can raise the size if the StorageClass has `allowVolumeExpansion`. The volumes then grow
     /// while the nodes keep running. If Kubernetes rejects the new size, the condition `Degraded` gives the reason, and you can go back to
     /// the old size.
     #[x_kube(validation = is_bytes("spec.storage.size"))]
     pub size: Size,
-    /// StorageClass of the volumes. Default: the default class of the Kubernetes cluster. Immutable.
+    /// StorageClass of the volumes. Default: the default class of the Kubernetes cluster. You can add or correct it until the first
+    /// volume is bound, but not remove it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub class_name: Option<String>,
 }
 
+/// `status.volumeSize` appears with the first bound claim. The class cannot be removed, since the operator does not know the default one.
 fn keeps_class() -> Rule {
-    Rule::new("has(self.className) == has(oldSelf.className) && (!has(self.className) || self.className == oldSelf.className)")
-        .message("spec.storage.className cannot be changed: volumes keep their class; create a new cluster and restore into it")
-        .field_path(".className")
+    Rule::new(
+        "has(self.spec.storage.className) ? (!has(self.status) || !has(self.status.volumeSize) || \
+         (has(oldSelf.spec.storage.className) && self.spec.storage.className == oldSelf.spec.storage.className)) : \
+         !has(oldSelf.spec.storage.className)",
+    )
+    .message("spec.storage.className cannot be changed: volumes keep their class; create a new cluster and restore into it")
+    .field_path(".spec.storage.className")
 }
 
 /// CPU and memory.

@@ -331,7 +331,8 @@ where
 {
     // An object that was not seen as the cluster's may be a user's.
     let Some(uid) = seen.uids.get(&(kind.to_owned(), name.to_owned())).cloned() else { return Ok(false) };
-    match api.delete(name, &options.preconditions(Preconditions { uid: Some(uid), resource_version: None })).await {
+    let resource_version = seen.unbound_versions.get(&uid).cloned();
+    match api.delete(name, &options.preconditions(Preconditions { uid: Some(uid), resource_version })).await {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(false),
         Err(error) => Err(error.into()),

@@ -110,6 +110,10 @@ pub struct RestoreFact {
 pub struct SetFact {
     /// The size in its claim template.
     pub claim_size: Option<Size>,
+    /// The StorageClass in its claim template.
+    pub claim_class: Option<String>,
+    /// When it was made.
+    pub created: Option<Timestamp>,
     /// How many pods it is to have.
     pub nodes: Option<i32>,
     /// Whether its controller has not seen its last change yet: until then none of its pods counts as outdated.
@@ -129,6 +133,10 @@ pub struct ClaimFact {
     pub requested: Size,
     /// The size that its volume has.
     pub capacity: Option<Size>,
+    /// Its StorageClass. Kubernetes fills in the default one, if there is any.
+    pub class: Option<String>,
+    /// Whether a user made it and handed it over, so that one from the template would not be the same.
+    pub is_prepared: bool,
     /// Whether it is bound to a volume.
     pub has_volume: bool,
     /// Whether it was deleted, and is there until its pod is gone.

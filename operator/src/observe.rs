@@ -65,7 +65,18 @@ pub async fn observe(context: &Context, reader: Reader<'_>, name: &str) -> Resul
     seen.stores = stores;
     seen.table_passwords = secrets::table_passwords(reader, &seen.cluster).await?;
     let client_access = secrets::review_access(reader, &mut seen).await?;
-    Ok(Some(Seen { observation: seen, addresses, uids: applied.uids, client, state, authority, certificates, client_access, buckets }))
+    Ok(Some(Seen {
+        observation: seen,
+        addresses,
+        uids: applied.uids,
+        unbound_versions: applied.unbound_versions,
+        client,
+        state,
+        authority,
+        certificates,
+        client_access,
+        buckets,
+    }))
 }
 
 /// Reads the operator's state, and returns the object that holds it. One that was written for another KVCluster of this name is no state of this one.
@@ -92,6 +103,7 @@ async fn read_workloads(reader: Reader<'_>, seen: &mut Observation, applied: &mu
     applied.note(&sets);
     applied.note(&pods);
     applied.note(&claims);
+    applied.unbound_versions = claims.iter().filter_map(workloads::unbound_version).collect();
     applied.pod_labels = pods.iter().map(|pod| pod.labels().clone()).collect();
     seen.sets = sets.iter().map(|set| (set.name_any(), workloads::set_fact(set))).collect();
     seen.claims = claims.iter().map(|claim| (claim.name_any(), workloads::claim_fact(claim))).collect();

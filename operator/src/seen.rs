@@ -18,6 +18,8 @@ pub struct Seen {
     pub addresses: BTreeMap<String, String>,
     /// The UIDs of the objects, by kind and name: a successor has the name of the one that was looked at, and another UID.
     pub uids: BTreeMap<(String, String), String>,
+    /// The resourceVersions of the unbound volume claims, by UID. One that has been bound since must not be deleted.
+    pub unbound_versions: BTreeMap<String, String>,
     /// How nodes are called; `None` before there are certificates.
     pub client: Option<NodeClient>,
     /// The ConfigMap with the operator's state, whichever KVCluster it was written for.

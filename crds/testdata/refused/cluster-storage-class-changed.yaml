@@ -16,6 +16,8 @@ spec:
   archive:
     objectStoreRef:
       name: s3
+status:
+  volumeSize: 20Gi
 ---
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster

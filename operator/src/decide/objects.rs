@@ -26,11 +26,13 @@ pub(super) fn acts(seen: &Observation) -> Vec<Act> {
         let kind = object.types.as_ref().map(|types| types.kind.clone()).unwrap_or_default();
         let name = object.metadata.name.clone().unwrap_or_default();
         let set = seen.sets.get(&name).filter(|_| kind == "StatefulSet");
+        // If it is applied as declared, a webhook has changed the class, and would again.
+        let has_other_class = set.is_some_and(|set| set.claim_class != seen.cluster.spec.storage.class_name) && !seen.has_applied(&object);
         if seen.access.is_incomplete && ["StatefulSet", "ConfigMap"].contains(&kind.as_str()) {
             // A new node would not start.
         } else if set.is_some_and(|set| set.is_going) {
             // It is applied once it is gone.
-        } else if set.is_some() && growing.is_empty() && kept.claim_sizes.contains_key(&name) {
+        } else if has_other_class || (set.is_some() && growing.is_empty() && kept.claim_sizes.contains_key(&name)) {
             acts.push(Act::Remove { kind, name });
         } else if !seen.has_applied(&object) || set.is_some_and(|set| set.nodes != kept.nodes.get(&name).copied()) {
             acts.push(Act::Apply(Box::new(object)));
@@ -38,6 +40,7 @@ pub(super) fn acts(seen: &Observation) -> Vec<Act> {
     }
     acts.extend(unwanted);
     acts.extend(growing);
+    acts.extend(volumes::replace_unbound(seen));
     acts
 }
 

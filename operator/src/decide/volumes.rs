@@ -1,10 +1,11 @@
-//! Volumes that grow while their pods run.
+//! Volumes that grow while their pods run, and claims that wait for a StorageClass.
 //!
 //! ```text
 //! a claim requests less than is declared        → patch it; if the API server rejects that, the status has its words
 //! a StatefulSet has another size in its template
 //!   ├─ some claim still requests less           → the template keeps that size
 //!   └─ every claim requests what is declared    → delete the StatefulSet, but none of its pods; the next pass applies it anew
+//! a StatefulSet has another class               → likewise; then delete the unbound claims of the old one, and their pods
 //! ```
 //!
 //! Kubernetes never changes the claim template of a StatefulSet, and rejects every other change that comes along with one of it. That is why the
@@ -14,6 +15,7 @@ use super::scale;
 use crate::{
     decision::Act,
     observation::{ClaimFact, Observation},
+    places,
 };
 use std::collections::BTreeMap;
 use strata_crds::{KVClusterStatus, Size};
@@ -34,6 +36,31 @@ pub(super) fn grow(seen: &Observation) -> Vec<Act> {
     bound(seen).filter(|(_, claim)| is_small(claim)).map(|(name, _)| act(name)).collect()
 }
 
+fn unbound(seen: &Observation) -> impl Iterator<Item = (&String, &ClaimFact)> {
+    seen.claims.iter().filter(|(_, claim)| !claim.has_volume && !claim.is_going)
+}
+
+fn has_other_class(seen: &Observation, claim: &ClaimFact) -> bool {
+    let declared = &seen.cluster.spec.storage.class_name;
+    declared.is_some() && claim.class != *declared
+}
+
+/// Deletes the unbound claims of another class, once their StatefulSet creates them with the declared one.
+pub(super) fn replace_unbound(seen: &Observation) -> Vec<Act> {
+    let mut acts = Vec::new();
+    for (name, claim) in unbound(seen).filter(|(_, claim)| has_other_class(seen, claim) && !claim.is_prepared) {
+        let Some(pod) = places::pod_of(name) else { continue };
+        let Some(set) = pod.rsplit_once('-').and_then(|(set, _)| seen.sets.get(set)) else { continue };
+        // A younger claim came from this very template, so the next one would be no different.
+        if set.claim_class == seen.cluster.spec.storage.class_name && claim.created <= set.created {
+            acts.push(Act::Release { claim: name.clone() });
+            // A StatefulSet watches its pods, but not their claims.
+            acts.extend(seen.pods.get(pod).is_some_and(|fact| fact.is_idle).then(|| Act::Restart { pod: pod.to_owned() }));
+        }
+    }
+    acts
+}
+
 /// The StatefulSets whose template has another size than the one that is declared, and that size.
 pub(super) fn kept_sizes(seen: &Observation) -> BTreeMap<String, Size> {
     let is_other = |size: &Size| size.bytes().is_some_and(|bytes| Some(bytes) != declared(seen));
@@ -47,6 +74,16 @@ pub(super) fn size(seen: &Observation) -> Option<Size> {
 
 /// Says what is left to Kubernetes, and to people.
 pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
+    if let Some((name, _)) = unbound(seen).find(|(_, claim)| has_other_class(seen, claim)) {
+        status.waiting.push(format!(
+            "the volume claim {name} has no volume, and lacks spec.storage.className: if it stays so, delete it and its pod"
+        ));
+    } else if let Some((name, _)) = unbound(seen).find(|(_, claim)| claim.class.is_none()) {
+        // First, since pods wait because of it.
+        let message =
+            format!("the volume claim {name} has no volume, and Kubernetes has no default StorageClass: set spec.storage.className");
+        status.waiting.insert(0, message);
+    }
     let is_growing =
         |claim: &ClaimFact| claim.capacity.as_ref().and_then(Size::bytes).is_some_and(|bytes| Some(bytes) < claim.requested.bytes());
     let growing: Vec<(&String, &ClaimFact)> = bound(seen).filter(|(_, claim)| is_growing(claim)).collect();

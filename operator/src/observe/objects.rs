@@ -23,6 +23,7 @@ pub(super) struct Applied {
     /// What those were made from that the operator applied.
     pub fingerprints: BTreeMap<(String, String), String>,
     pub uids: BTreeMap<(String, String), String>,
+    pub unbound_versions: BTreeMap<String, String>,
     pub source_ranges: BTreeMap<String, Vec<String>>,
     /// The labels of each pod. They must be known before [`Applied::read`].
     pub pod_labels: Vec<BTreeMap<String, String>>,

@@ -3,6 +3,7 @@
 use crate::{
     names::{self, LABEL_ZONE},
     observation::{ClaimFact, PodFact, SetFact},
+    ownership,
 };
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
@@ -12,10 +13,12 @@ use kube::ResourceExt;
 use strata_crds::Size;
 
 pub(super) fn set_fact(set: &StatefulSet) -> SetFact {
-    let templates = set.spec.iter().flat_map(|spec| spec.volume_claim_templates.iter().flatten());
+    let template = set.spec.as_ref().and_then(|spec| spec.volume_claim_templates.as_ref()?.first());
     let pod = set.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
     SetFact {
-        claim_size: templates.filter_map(requested).next(),
+        claim_size: template.and_then(requested),
+        claim_class: template.and_then(class),
+        created: set.metadata.creation_timestamp.as_ref().map(|time| time.0),
         nodes: set.spec.as_ref().and_then(|spec| spec.replicas),
         is_unobserved: !is_observed(set),
         is_going: set.metadata.deletion_timestamp.is_some(),
@@ -57,18 +60,31 @@ fn requested(claim: &PersistentVolumeClaim) -> Option<Size> {
     requests.get("storage").map(|size| Size(size.0.clone()))
 }
 
+fn class(claim: &PersistentVolumeClaim) -> Option<String> {
+    claim.spec.as_ref()?.storage_class_name.clone()
+}
+
 pub(super) fn claim_fact(claim: &PersistentVolumeClaim) -> ClaimFact {
     let status = claim.status.clone().unwrap_or_default();
     // Those of an expansion; all have a message but the one that merely says that it goes on.
     let says = status.conditions.unwrap_or_default().into_iter().filter(|condition| condition.status == "True");
+    let has_source =
+        claim.spec.as_ref().is_some_and(|spec| spec.data_source.is_some() || spec.data_source_ref.is_some() || spec.selector.is_some());
     ClaimFact {
         requested: requested(claim).unwrap_or(Size(String::new())),
         capacity: status.capacity.and_then(|capacity| Some(Size(capacity.get("storage")?.0.clone()))),
+        class: class(claim),
+        is_prepared: has_source || ownership::is_from_template(&claim.metadata) == Some(false),
         has_volume: claim.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some()),
         is_going: claim.metadata.deletion_timestamp.is_some(),
         created: claim.metadata.creation_timestamp.as_ref().map(|time| time.0),
         condition: says.filter_map(|condition| condition.message.filter(|message| !message.is_empty())).next(),
     }
+}
+
+/// The UID and the resourceVersion of a claim that has no volume.
+pub(super) fn unbound_version(claim: &PersistentVolumeClaim) -> Option<(String, String)> {
+    claim.uid().zip(claim.resource_version()).filter(|_| claim.spec.as_ref().is_none_or(|spec| spec.volume_name.is_none()))
 }
 
 pub(super) fn address(pod: &Pod) -> Option<String> {
@@ -309,6 +325,8 @@ mod tests {
         let wanted = ClaimFact {
             requested: size("2Gi"),
             capacity: Some(size("1Gi")),
+            class: None,
+            is_prepared: false,
             has_volume: true,
             is_going: false,
             created: None,

@@ -57,8 +57,16 @@ impl World {
     /// The volume of a pod that runs.
     pub(super) fn claim(&mut self, pod: &str) {
         let size = self.seen.cluster.spec.storage.size.clone();
-        let claim =
-            ClaimFact { requested: size.clone(), capacity: Some(size), has_volume: true, is_going: false, created: None, condition: None };
+        let claim = ClaimFact {
+            requested: size.clone(),
+            capacity: Some(size),
+            class: None,
+            is_prepared: false,
+            has_volume: true,
+            is_going: false,
+            created: None,
+            condition: None,
+        };
         self.seen.claims.entry(format!("data-{pod}")).or_insert(claim);
     }
 

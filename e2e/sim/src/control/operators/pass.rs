@@ -201,7 +201,16 @@ impl Process {
 
 fn claim_fact(claim: ClaimObject) -> ClaimFact {
     let size = Size("1Gi".to_owned());
-    ClaimFact { requested: size.clone(), capacity: Some(size), has_volume: true, is_going: claim.is_going, created: None, condition: None }
+    ClaimFact {
+        requested: size.clone(),
+        capacity: Some(size),
+        class: None,
+        is_prepared: false,
+        has_volume: true,
+        is_going: claim.is_going,
+        created: None,
+        condition: None,
+    }
 }
 
 fn pod_fact(seen: &SeenPod) -> PodFact {
