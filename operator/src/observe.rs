@@ -7,6 +7,7 @@ pub mod stores;
 mod workloads;
 
 pub use objects::owners;
+pub use workloads::{claim_fact, set_fact};
 
 use crate::{
     bucket::Question,

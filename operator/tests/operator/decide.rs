@@ -52,6 +52,7 @@
 //! An answer ends at an empty line, a comment or a command; a sentence never follows one directly. Stores are called a1, b1, …: hexadecimal ids, shown without leading zeros. Objects are shown by kind and name.
 //! `UPDATE=1 cargo test -p strata-operator` records the answers anew.
 
+mod classes;
 mod dns;
 mod kubernetes;
 mod nodes;
