@@ -84,6 +84,9 @@ fn kind_of(field: &Value) -> String {
     if !choices.is_empty() {
         return choices.join(", ");
     }
+    if field["x-kubernetes-int-or-string"].as_bool() == Some(true) {
+        return "integer or string".to_owned();
+    }
     let kind = field["type"].as_str().unwrap_or("any");
     match (kind, field["format"].as_str()) {
         ("array", _) => format!("list of {}", kind_of(&field["items"])),
