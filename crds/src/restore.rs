@@ -166,7 +166,7 @@ pub struct KVRestoreStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_at: Option<Time>,
     /// Since when no cluster has needed the source archive for this restore. A source in the same namespace keeps the target for one day
-    /// after this time.
+    /// after this time, or for as long as a restore of a time, backup or incarnation waits for its cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_unused_since: Option<Time>,
     /// Why the restore is waiting, or why it failed.

@@ -174,10 +174,18 @@ fn needed_since(restore: &KVRestore, archive: &ArchiveReport) -> Option<u64> {
     record.map(|record| record.time_millis).or_else(|| target.time.as_ref().or(restore.metadata.creation_timestamp.as_ref()).map(millis))
 }
 
-/// Whether a cluster may depend on the source of a restore. An unused restore counts for a day.
+/// Whether a cluster may depend on the source of a restore, now or later.
 pub(crate) fn needs_its_source(restore: &KVRestore, now: Timestamp) -> bool {
-    let unused_since = restore.status.as_ref().and_then(|status| status.source_unused_since.as_ref());
-    unused_since.is_none_or(|since| millis(&Time(now)) <= millis(since) + NEEDED_AFTERWARDS_MILLIS)
+    kept_until_millis(restore).is_none_or(|end| millis(&Time(now)) <= end)
+}
+
+/// When a restore gives its target up. None while a cluster uses it, or while it waits for one with a target that the cleanup would destroy.
+fn kept_until_millis(restore: &KVRestore) -> Option<u64> {
+    let (spec, status) = (&restore.spec, restore.status.as_ref()?);
+    // Only a plan shows that a name is not mistyped. The latest state needs no keeping.
+    let is_named = status.plan.is_some() && (spec.target.backup.is_some() || spec.source.incarnation.is_some());
+    let is_waiting = !status.phase.is_terminal() && (is_named || spec.target.time.is_some());
+    status.source_unused_since.as_ref().filter(|_| !is_waiting).map(|since| millis(since) + NEEDED_AFTERWARDS_MILLIS)
 }
 
 fn millis(time: &Time) -> u64 {

@@ -3,8 +3,8 @@
 //! No sentence contains the current time, since every change of the status starts a pass.
 
 use super::{
-    NEEDED_AFTERWARDS_MILLIS, began, earlier, holds, is_elsewhere, is_reading, millis, needed_since, path_holder, readers,
-    retention_millis, unrecorded,
+    began, earlier, holds, is_elsewhere, is_reading, kept_until_millis, millis, needed_since, path_holder, readers, retention_millis,
+    unrecorded,
 };
 use crate::{life::Life, observation::Observation, state::OperatorState, tables};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -109,8 +109,10 @@ fn of_hold(hold: &Hold, state: HoldState, seen: &Observation) -> String {
 
 fn of_restore(restore: &KVRestore) -> String {
     let name = restore.name_any();
-    match restore.status.as_ref().and_then(|status| status.source_unused_since.as_ref()) {
-        Some(since) => format!("KVRestore {name} keeps its target until {}", time_of_millis(millis(since) + NEEDED_AFTERWARDS_MILLIS).0),
+    let is_unused = restore.status.as_ref().is_some_and(|status| status.source_unused_since.is_some());
+    match kept_until_millis(restore) {
+        Some(end) => format!("KVRestore {name} keeps its target until {}", time_of_millis(end).0),
+        None if is_unused => format!("KVRestore {name} keeps its target for a cluster: delete it if you will not use it"),
         None => format!("KVRestore {name} needs the archive until its cluster is independent: see its status"),
     }
 }
