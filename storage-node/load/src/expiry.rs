@@ -134,6 +134,7 @@ fn unit_in_name(column: &[u8]) -> Option<&'static str> {
 pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, String> {
     let millis = match time(cell) {
         Time::Never => return Ok(None),
+        Time::Number(number) if matches!(unit, None | Some(Unit::Seconds)) && means_never(number) => return Ok(None),
         Time::Number(number) if unit.is_none() && number.is_finite() && number * 1_000.0 > UNIX_MILLIS_MAX => {
             let units = [(Unit::Milliseconds, "ms"), (Unit::Microseconds, "us")];
             let likely = units.iter().find(|(unit, _)| millis(number, Some(*unit)) <= UNIX_MILLIS_MAX).map_or("ns", |(_, name)| name);
@@ -150,6 +151,17 @@ pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, St
     };
     let remedy = "write a timestamp such as 2030-01-31T12:00:00Z, seconds since 1970, or null";
     within(millis).ok_or_else(|| format!("{}is not a time between 1970 and 9999: {remedy}", is(cell)))
+}
+
+/// Whether an expire time is too large for seconds, and no likely date in a finer unit: the largest integer of a type, or a row of nines.
+fn means_never(number: f64) -> bool {
+    /// The start of the year 2200, in milliseconds since the Unix epoch.
+    const LIKELY_MILLIS_MAX: f64 = 7_258_118_400_000.0;
+    let finer = [Unit::Milliseconds, Unit::Microseconds, Unit::Nanoseconds].map(|unit| millis(number, Some(unit)));
+    let is_date = finer.into_iter().find(|time| *time <= UNIX_MILLIS_MAX).is_some_and(|time| time < LIKELY_MILLIS_MAX);
+    // These rows of nines would be a moment in 2001.
+    let is_nines = [1e12, 1e15, 1e18].contains(&(number + 1.0));
+    number.is_finite() && (is_nines || !is_date)
 }
 
 /// Refuses an expire time without `--time-unit` whose row would pass for expired only because it is read as seconds.
