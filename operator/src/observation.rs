@@ -63,6 +63,8 @@ pub struct Observation {
     pub reports: BTreeMap<String, Report>,
     /// Why nodes that were asked did not report, by pod.
     pub unreached: BTreeMap<String, String>,
+    /// Whether a LimitRange forbids [`crate::names::DEFAULT_REQUESTS`]. It is read only for a cluster without StatefulSets and pods.
+    pub forbids_default_requests: bool,
     /// The UID of the namespace.
     pub namespace_uid: String,
     /// The UIDs of all KVClusters of the namespace, where a decision needs them: asked live, none of another namespace.
@@ -262,6 +264,7 @@ impl Observation {
             pods: BTreeMap::new(),
             reports: BTreeMap::new(),
             unreached: BTreeMap::new(),
+            forbids_default_requests: false,
             namespace_uid: String::new(),
             living: BTreeSet::new(),
             stores: BTreeMap::new(),

@@ -1,5 +1,6 @@
 //! Reads all that a decision needs: the cluster, what exists of it, and what its nodes say.
 
+mod limit_ranges;
 mod machines;
 mod objects;
 mod secrets;
@@ -62,6 +63,7 @@ pub async fn observe(context: &Context, reader: Reader<'_>, name: &str) -> Resul
     seen.now = Timestamp::now();
     seen.secrets = certificates::facts(of(&authority).as_ref(), of(&certificates).as_ref(), seen.now);
     read_jobs(reader, &mut seen).await?;
+    seen.forbids_default_requests = limit_ranges::forbid_default_requests(reader, &seen).await?;
     let (stores, buckets) = stores::of_cluster(context, reader, &seen.cluster, seen.restore.as_ref()).await?;
     seen.stores = stores;
     seen.table_passwords = secrets::table_passwords(reader, &seen.cluster).await?;

@@ -9,7 +9,7 @@ use crate::{
 };
 use k8s_openapi::{
     ByteString,
-    api::core::v1::{Namespace, Node, PersistentVolume, Secret},
+    api::core::v1::{LimitRange, Namespace, Node, PersistentVolume, Secret},
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
     jiff::Timestamp,
 };
@@ -166,6 +166,12 @@ impl Reader<'_> {
     /// The metadata of a Kubernetes Node that is selected, always live.
     pub async fn machine(self, selected: &ListParams) -> Result<Option<ObjectMeta>, Error> {
         Ok(Api::<Node>::all(self.sources.client.clone()).list_metadata(selected).await?.items.pop().map(|found| found.metadata))
+    }
+
+    /// The LimitRanges of the namespace, always live.
+    pub async fn limit_ranges(self) -> Result<Vec<LimitRange>, Error> {
+        let api: Api<LimitRange> = Api::namespaced(self.sources.client.clone(), &self.sources.namespace);
+        Ok(api.list(&ListParams::default()).await?.items)
     }
 
     /// The UID of the namespace.

@@ -84,6 +84,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]
+  # A new cluster gets no default requests that the namespace forbids.
+  - apiGroups: [""]
+    resources: [limitranges]
+    verbs: [list]
   # What happened is told.
   - apiGroups: [events.k8s.io]
     resources: [events]

@@ -48,7 +48,7 @@ pub(super) fn acts(seen: &Observation) -> Vec<Act> {
 pub(super) fn wanted(seen: &Observation) -> (Vec<DynamicObject>, Kept) {
     // StatefulSets are gone for a moment when their volumes have grown.
     let by_pods = seen.sets.is_empty() && seen.pods.values().any(|pod| pod.lacks_default_requests);
-    let lacks_resources = by_pods || seen.sets.values().any(|set| set.lacks_resources);
+    let lacks_resources = seen.forbids_default_requests || by_pods || seen.sets.values().any(|set| set.lacks_resources);
     let of_pods = seen.pods.values().filter(|_| seen.sets.is_empty()).map(|pod| &pod.image_without_request);
     let images_without_request = seen.sets.values().map(|set| &set.image_without_request).chain(of_pods).flatten().cloned().collect();
     let kept = Kept { claim_sizes: volumes::kept_sizes(seen), nodes: places::sizes(seen), lacks_resources, images_without_request };

@@ -150,6 +150,7 @@ impl World {
             pods: BTreeMap::new(),
             reports: BTreeMap::new(),
             unreached: BTreeMap::new(),
+            forbids_default_requests: false,
             namespace_uid: "namespace-uid".to_owned(),
             living: BTreeSet::from(["the-uid".to_owned()]),
             stores: BTreeMap::new(),

@@ -168,6 +168,7 @@ impl Process {
                 .collect(),
             reports: pass.reports.clone(),
             unreached: BTreeMap::new(),
+            forbids_default_requests: false,
             namespace_uid: "namespace".to_owned(),
             living: BTreeSet::from([living_uid]),
             stores: if cluster.bucket.is_some() { [(OBJECT_STORE.to_owned(), store)].into() } else { BTreeMap::new() },
