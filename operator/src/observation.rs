@@ -154,6 +154,8 @@ pub struct ClaimFact {
 pub struct PodFact {
     /// Whether it was made from another template than the one that is declared now.
     pub is_outdated: bool,
+    /// Its IP address, once it has one.
+    pub ip: Option<std::net::IpAddr>,
     /// The ConfigMap that its node reads at every start.
     pub configuration: Option<String>,
     /// What its node demands of clients, in the words of [`crate::access::protection`].

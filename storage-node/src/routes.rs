@@ -6,6 +6,7 @@ use crate::{descriptor::Descriptor, host::ReadLease};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
     sync::Arc,
 };
 use strata_base::{
@@ -52,6 +53,8 @@ pub struct RouteTable {
     /// The shards by their table and their last slot, sorted: every command searches it.
     by_last_slot: Vec<(TableId, u16, ShardId)>,
     nodes: BTreeMap<StoreId, NodeAddress>,
+    /// The IP addresses of the last directory order. They are not stored, since they may be stale after a restart.
+    pub peer_ips: BTreeMap<StoreId, IpAddr>,
     /// The stores that were declared lost.
     pub banned: BTreeSet<StoreId>,
     /// The peers that may run a build from before feature level 7.

@@ -171,7 +171,7 @@ impl ProcessCluster {
         let nodes: Vec<_> = self.indexes().map(|node| self.address(node)).collect();
         for node in self.indexes() {
             if self.report(node).await.is_ok() {
-                self.obey(node, OrderKind::Directory { nodes: nodes.clone(), copy_bytes_per_second }).await?;
+                self.obey(node, OrderKind::Directory { nodes: nodes.clone(), copy_bytes_per_second, peer_ips: Default::default() }).await?;
             }
         }
         Ok(())

@@ -7,6 +7,7 @@ use crate::{
     observation::Observation,
     places::{Place, places},
 };
+use std::collections::BTreeMap;
 use strata_archive::format::documents::ClusterDocument;
 use strata_base::{Epoch, StoreId};
 use strata_founding::orders::create_shard;
@@ -29,12 +30,14 @@ pub(super) fn directories(seen: &Observation, life: &Life, epoch: Epoch) -> Vec<
         })
     };
     let nodes: Vec<NodeAddress> = places(seen).into_iter().filter_map(address).collect();
+    let ips: BTreeMap<_, _> = stores.iter().filter_map(|(pod, store)| Some((*store, seen.pods.get(pod)?.ip?))).collect();
     let copy_bytes_per_second = seen.cluster.spec.balance.rate.bytes();
     let ours = NodeState::Member { cluster: life.cluster.clone(), incarnation: life.incarnation };
     let members = seen.reports.iter().filter(|(_, report)| report.state == ours);
     members
         .map(|(pod, report)| {
-            let kind = OrderKind::Directory { nodes: nodes.clone(), copy_bytes_per_second };
+            let peer_ips = if report.takes_peer_ips { ips.clone() } else { BTreeMap::new() };
+            let kind = OrderKind::Directory { nodes: nodes.clone(), copy_bytes_per_second, peer_ips };
             order(life, epoch, pod.clone(), report.store, kind, "nodes know each other".to_owned())
         })
         .collect()

@@ -120,6 +120,7 @@ pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeCl
         image_without_request: pod.spec.as_ref().and_then(image_without_request),
         is_ready,
         held_back: held_back(pod),
+        ip: address(pod).and_then(|address| address.parse().ok()),
         ..PodFact::default()
     };
     if let Some(status) = node {

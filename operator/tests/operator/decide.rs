@@ -100,6 +100,7 @@ fn empty_node(store: StoreId, pod: &str) -> Report {
         version: "0.1.0".to_owned(),
         newest_level: strata_base::FeatureLevel::NEWEST,
         takes_outlines: true,
+        takes_peer_ips: true,
         may_add_archive: true,
         stored_level: Default::default(),
         is_log_full: false,

@@ -86,7 +86,7 @@ impl Founder {
                     .collect()
             }
         };
-        let directory = OrderKind::Directory { nodes: vec![this], copy_bytes_per_second: None };
+        let directory = OrderKind::Directory { nodes: vec![this], copy_bytes_per_second: None, peer_ips: Default::default() };
         let mut tasks = VecDeque::from([Task::Order(OrderKind::Join), Task::Order(directory)]);
         if let Some((founding, parent)) = founding.as_ref().and_then(|founding| Some((founding, founding.first.parent.clone()?))) {
             let restore = orders::restore(&parent.read_in(&founding.place()), &founding.first, false);

@@ -2,7 +2,10 @@
 
 use crate::Catalog;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 
 /// One order to one node.
@@ -71,6 +74,9 @@ pub enum OrderKind {
         /// How many bytes a second the node may send to copy replicas and to upload checkpoints, both together. None: as many as before, at first 100 MiB.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         copy_bytes_per_second: Option<u64>,
+        /// IP addresses to try before the hosts of `nodes` are resolved. Only for a node that reports `takesPeerIps`.
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        peer_ips: BTreeMap<StoreId, IpAddr>,
     },
     /// Create this replica of a shard that never existed before. All members get the same order.
     CreateShard {

@@ -17,6 +17,9 @@ pub struct Report {
     /// Whether an order to restore may carry an outline. Older builds refuse one that does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub takes_outlines: bool,
+    /// Whether a directory order may carry IP addresses. Older builds refuse one that does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub takes_peer_ips: bool,
     /// Whether its shards can be added to a new archive: the build knows how, and the store never had one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_add_archive: bool,

@@ -2,6 +2,7 @@
 
 pub mod buffers;
 pub mod client;
+pub(super) mod connection;
 pub(super) mod connector;
 pub mod forward;
 pub mod server;

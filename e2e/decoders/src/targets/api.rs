@@ -97,7 +97,7 @@ fn orders() -> Vec<(&'static str, OrderKind)> {
     vec![
         ("join", OrderKind::Join),
         ("change_catalog", OrderKind::ChangeCatalog { catalog: catalog() }),
-        ("directory", OrderKind::Directory { nodes: vec![node], copy_bytes_per_second: Some(100 << 20) }),
+        ("directory", OrderKind::Directory { nodes: vec![node], copy_bytes_per_second: Some(100 << 20), peer_ips: Default::default() }),
         ("create_shard", create(None)),
         ("create_shard_restored", create(Some(origin()))),
         ("transfer_leader", OrderKind::TransferLeader { shard, to: PeerId(2) }),
@@ -247,6 +247,7 @@ fn report() -> Report {
         version: "0.1.0".to_owned(),
         newest_level: Default::default(),
         takes_outlines: false,
+        takes_peer_ips: false,
         may_add_archive: false,
         stored_level: Default::default(),
         is_log_full: false,

@@ -51,3 +51,14 @@ fn a_drain_goes_on_after_the_dns_delay() {
         assert_eq!(closes, expected, "after {uptime_millis} ms");
     }
 }
+
+#[test]
+fn only_nodes_that_take_them_are_told_ip_addresses() {
+    let mut seen = restarted(2, 0, "");
+    seen.pods.get_mut("orders-a-0").expect("it exists").ip = "192.0.2.7".parse().ok();
+    seen.reports.get_mut("orders-c-0").expect("it reports").takes_peer_ips = false;
+    let directories = orders(&seen).into_iter().filter(|order| matches!(order, OrderKind::Directory { .. }));
+    let told: Vec<_> = directories.map(|order| serde_json::json!(order).get("peerIps").cloned()).collect();
+    let ips = serde_json::json!({"00000000000000a1": "192.0.2.7"});
+    assert_eq!(told, [Some(ips.clone()), Some(ips), None]);
+}

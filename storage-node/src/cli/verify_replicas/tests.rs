@@ -64,6 +64,7 @@ fn answers(replica: ShardReport) -> Seen {
         version: "0.1.0".to_owned(),
         newest_level: Default::default(),
         takes_outlines: false,
+        takes_peer_ips: false,
         may_add_archive: false,
         stored_level: Default::default(),
         is_log_full: false,

@@ -42,7 +42,9 @@ impl Control {
     fn obey<T>(&mut self, cx: &mut ControlContext<'_, T>, order: Order, ticket: u64) -> Option<Answer> {
         match order.order {
             OrderKind::Join => return Some(self.join(cx, order.cluster, order.incarnation)),
-            OrderKind::Directory { nodes, copy_bytes_per_second } => {
+            OrderKind::Directory { nodes, copy_bytes_per_second, peer_ips } => {
+                self.routes_changed |= peer_ips != self.state.routes.peer_ips;
+                self.state.routes.peer_ips = peer_ips;
                 self.pace_copies(cx, copy_bytes_per_second);
                 return Some(self.set_directory(cx, nodes));
             }

@@ -152,7 +152,7 @@ mod tests {
         let (mut host, (zone, peer, client_host)) = (host_over_log(Arc::default()), Default::default());
         let nodes = vec![NodeAddress { store: PEER, zone, peer, client_host, plain_port: 1, cluster_port: 2 }];
         order(&mut host, 1, OrderKind::Join);
-        order(&mut host, 1, OrderKind::Directory { nodes, copy_bytes_per_second: None });
+        order(&mut host, 1, OrderKind::Directory { nodes, copy_bytes_per_second: None, peer_ips: Default::default() });
         let ban = OrderKind::Ban { stores: [StoreId(3)].into() };
         let syncs = [(1, OrderKind::Join), (2, OrderKind::Join), (2, ban.clone()), (2, ban)].map(|(epoch, kind)| {
             order(&mut host, epoch, kind).iter().any(|effect| matches!(effect, Effect::WriteLog { batch, .. } if batch.sync))

@@ -20,6 +20,7 @@ impl Control {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             newest_level: FeatureLevel::NEWEST,
             takes_outlines: true,
+            takes_peer_ips: true,
             may_add_archive: self.state.identity.archive.is_null(),
             stored_level: FeatureLevel(identity.format),
             is_log_full: false,

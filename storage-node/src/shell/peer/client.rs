@@ -5,6 +5,7 @@
 
 use super::{
     buffers::{Backlog, count_publication, window_bytes},
+    connection::Connection,
     connector::PeerConnector,
     forward::{self, Batch},
     wire,
@@ -15,7 +16,7 @@ use crate::{
     memory::Account,
     routes::RouteTable,
     shell::{
-        proto::{Envelope, ScriptChange, peer_client::PeerClient},
+        proto::{Envelope, ScriptChange},
         runtime::{deadline, threads::HostHandle},
         tls::certificates::Certificates,
     },
@@ -25,14 +26,19 @@ use bytes::Bytes;
 use std::{
     collections::{BTreeMap, VecDeque},
     future::{Future, poll_fn},
+    net::IpAddr,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     task::{Context, Poll, ready},
     time::Duration,
 };
 use strata_base::StoreId;
 use strata_kv::pubsub::Publication;
-use tokio::{runtime::Handle, sync::mpsc, task::JoinSet, time::timeout_at};
-use tonic::transport::{Channel, Endpoint};
+use tokio::{
+    runtime::Handle,
+    sync::{mpsc, watch},
+    task::JoinSet,
+    time::timeout_at,
+};
 
 /// How long a link waits after its connection was lost, before it tries again.
 const RETRY: Duration = Duration::from_millis(50);
@@ -67,6 +73,8 @@ struct Inner {
 #[derive(Clone)]
 struct Link {
     address: String,
+    /// For the next connections. A change ends none of those that work.
+    ip: watch::Sender<Option<IpAddr>>,
     backlog: Backlog,
     messages: Vec<mpsc::Sender<Vec<PeerMessage>>>,
     /// What clients publish, on a connection of its own: Raft's messages do not wait behind it.
@@ -75,8 +83,8 @@ struct Link {
     /// For batches with large requests or replies, so that small commands do not wait behind them.
     bulk_batches: Vec<mpsc::Sender<Batch>>,
     /// Shares the first connection of forwarded commands.
-    scripts: PeerClient<Channel>,
-    snapshots: PeerClient<Channel>,
+    scripts: Arc<Connection>,
+    snapshots: Arc<Connection>,
 }
 
 impl Peers {
@@ -98,9 +106,10 @@ impl Peers {
         let mut links = BTreeMap::clone(&self.links());
         links.retain(|store, link| routes.node(*store).is_some_and(|node| node.peer == link.address));
         for node in routes.nodes().filter(|node| node.store != self.inner.own) {
-            if !links.contains_key(&node.store)
-                && let Some(link) = self.make_link(node.store, &node.peer)
-            {
+            let ip = routes.peer_ips.get(&node.store).copied();
+            if let Some(link) = links.get(&node.store) {
+                link.ip.send_if_modified(|known| std::mem::replace(known, ip) != ip);
+            } else if let Some(link) = self.make_link(node.store, &node.peer, ip) {
                 links.insert(node.store, link);
             }
         }
@@ -136,8 +145,7 @@ impl Peers {
 
     /// Has every other node remember a script, or without one forget all, and waits a moment for that.
     pub async fn change_scripts(&self, load: Option<Bytes>) {
-        let mut clients: Vec<_> = self.links().values().map(|link| link.scripts.clone()).collect();
-        let changes = clients.iter_mut().map(|client| client.change_scripts(ScriptChange { load: load.clone() }));
+        let changes: Vec<_> = self.links().values().map(|link| send_script(link.scripts.clone(), load.clone())).collect();
         let changes = futures_util::future::join_all(changes);
         // A node that misses it answers NOSCRIPT, and the client loads the script again.
         let _ = timeout_at(deadline::after(Duration::from_millis(limits::SCRIPT_SHARING_MILLIS_MAX)), changes).await;
@@ -156,7 +164,7 @@ impl Peers {
     }
 
     /// The connection for snapshots.
-    pub(in crate::shell) fn snapshots(&self, to: StoreId) -> Option<PeerClient<Channel>> {
+    pub(in crate::shell) fn snapshots(&self, to: StoreId) -> Option<Arc<Connection>> {
         self.links().get(&to).map(|link| link.snapshots.clone())
     }
 
@@ -185,11 +193,13 @@ impl Peers {
         self.inner.links.load()
     }
 
-    fn make_link(&self, store: StoreId, address: &str) -> Option<Link> {
+    fn make_link(&self, store: StoreId, address: &str, ip: Option<IpAddr>) -> Option<Link> {
         let transport = self.inner.transport.as_ref()?;
+        let (ip, watched) = watch::channel(ip);
+        let connector = PeerConnector { certificates: transport.certificates.clone(), ip: watched, prefers_name: false };
         let client_on = |runtime: &Handle| {
             let _in_runtime = runtime.enter();
-            let connected = self.connect(address, transport.certificates.clone());
+            let connected = Connection::new(self.inner.own, store, address, connector.clone(), self.memory()).map(Arc::new);
             connected.map_err(|error| tracing::error!(%store, address, %error, "the address of a node is invalid")).ok()
         };
         let client = || client_on(&self.inner.runtime);
@@ -210,18 +220,23 @@ impl Peers {
             bulk_batches.push(sender);
         }
         let backlog = Backlog::new(self.memory());
-        Some(Link { address: address.to_owned(), backlog, messages, publications, batches, bulk_batches, scripts, snapshots: client()? })
+        Some(Link {
+            address: address.to_owned(),
+            ip,
+            backlog,
+            messages,
+            publications,
+            batches,
+            bulk_batches,
+            scripts,
+            snapshots: client()?,
+        })
     }
+}
 
-    fn connect(&self, address: &str, certificates: Arc<Certificates>) -> Result<PeerClient<Channel>, tonic::transport::Error> {
-        // Not `https`: TLS is the connector's, which knows the certificates of the moment.
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))?
-            .http2_keep_alive_interval(Duration::from_secs(5))
-            .keep_alive_timeout(Duration::from_secs(5))
-            .initial_stream_window_size(window_bytes(self.memory()))
-            .initial_connection_window_size(2 * window_bytes(self.memory()));
-        let connector = PeerConnector { certificates };
-        Ok(PeerClient::new(endpoint.connect_with_connector_lazy(connector)).max_decoding_message_size(limits::PEER_MESSAGE_BYTES_MAX))
+async fn send_script(connection: Arc<Connection>, load: Option<Bytes>) {
+    if let Ok(mut client) = connection.client().await {
+        drop(client.change_scripts(ScriptChange { load }).await);
     }
 }
 
@@ -275,7 +290,7 @@ fn lock(outgoing: &Mutex<Outgoing>) -> MutexGuard<'_, Outgoing> {
 
 /// Delivers messages over one stream, and begins another when it ends. The connection itself takes them from the queue, whatever has gathered at
 /// once: no task between costs another switch.
-async fn deliver(peers: Peers, to: StoreId, mut client: PeerClient<Channel>, arriving: mpsc::Receiver<Vec<PeerMessage>>) {
+async fn deliver(peers: Peers, to: StoreId, connection: Arc<Connection>, arriving: mpsc::Receiver<Vec<PeerMessage>>) {
     let outgoing = Arc::new(Mutex::new(Outgoing::new(arriving, window_bytes(peers.memory()) as usize)));
     loop {
         lock(&outgoing).is_stream_spent = false;
@@ -285,7 +300,11 @@ async fn deliver(peers: Peers, to: StoreId, mut client: PeerClient<Channel>, arr
             let messages = if queue.is_stream_spent { None } else { ready!(queue.poll_next(context)) };
             Poll::Ready(messages.map(|messages| Envelope { from, to: to.0, messages: messages.into_iter().map(wire::to_wire).collect() }))
         });
-        match client.deliver(envelopes).await {
+        let delivered = match connection.client().await {
+            Ok(mut client) => client.deliver(envelopes).await,
+            Err(status) => Err(status),
+        };
+        match delivered {
             // The queue has ended, and with it the link.
             Ok(_) if lock(&outgoing).arriving.is_closed() => return,
             Ok(_) if lock(&outgoing).is_stream_spent => continue,

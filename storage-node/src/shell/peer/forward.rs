@@ -7,7 +7,7 @@
 //! A batch names its *allowance*: the memory that its node has for the replies. The leader refuses what exceeds that or its own memory, and never
 //! waits for either. The client's node waits, and asks again.
 
-use super::{buffers::StreamBuffers, connector::CONNECT, wire};
+use super::{buffers::StreamBuffers, connection::Connection, connector::CONNECT, wire};
 use crate::{
     host::{Command, NotDone, Outcome, ReplyRoom},
     limits,
@@ -17,7 +17,7 @@ use crate::{
     },
     shell::{
         client::{completions::CompletionQueue, connection::Turns, router::Abandoned},
-        proto::{ForwardBatch, ForwardReplies, ForwardReply, ForwardRequest, peer_client::PeerClient},
+        proto::{ForwardBatch, ForwardReplies, ForwardReply, ForwardRequest},
         runtime::{
             deadline,
             threads::{HostHandle, Token},
@@ -43,7 +43,7 @@ use tokio::{
     time::{Instant, interval, timeout},
 };
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming, transport::Channel};
+use tonic::{Status, Streaming};
 
 /// Commands that one client sent at once, for shards that one other node leads.
 pub(in crate::shell) type Batch = Vec<Command<Token>>;
@@ -107,10 +107,10 @@ impl Waiting {
 }
 
 /// Forwards batches to one node over one stream, and begins another when it ends.
-pub(in crate::shell) async fn run(to: StoreId, mut client: PeerClient<Channel>, mut batches: mpsc::Receiver<Batch>, memory: Account) {
+pub(in crate::shell) async fn run(to: StoreId, connection: Arc<Connection>, mut batches: mpsc::Receiver<Batch>, memory: Account) {
     while let Some(first) = batches.recv().await {
         let (sender, requests) = mpsc::channel(limits::EVENTS_MAX);
-        let opened = timeout(CONNECT, client.forward(ReceiverStream::new(requests))).await;
+        let opened = timeout(CONNECT, open(&connection, requests)).await;
         let Ok(Ok(replies)) = opened else {
             // Nothing left: whoever leads may do it.
             refuse(first, NotDone::NotLeader(None));
@@ -122,9 +122,14 @@ pub(in crate::shell) async fn run(to: StoreId, mut client: PeerClient<Channel>, 
         let buffers = StreamBuffers::new(&memory);
         let mut link = ForwardLink { to, sender, waiting: BTreeMap::new(), next: 0, watchers: JoinSet::new(), credit_bytes: 0, buffers };
         link.begin(first);
-        link.carry(replies.into_inner(), &mut batches).await;
+        link.carry(replies, &mut batches).await;
         link.end();
     }
+}
+
+async fn open(connection: &Connection, requests: mpsc::Receiver<ForwardBatch>) -> Result<Streaming<ForwardReplies>, Status> {
+    let mut client = connection.client().await?;
+    Ok(client.forward(ReceiverStream::new(requests)).await?.into_inner())
 }
 
 struct ForwardLink {

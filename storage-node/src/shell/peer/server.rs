@@ -49,7 +49,7 @@ impl Peer for PeerServer {
                 return Err(Status::permission_denied(BANNED));
             }
             if envelope.to != self.host.store.0 {
-                return Err(Status::failed_precondition("this is another store: its disk was replaced"));
+                return Err(Status::failed_precondition("this is another store: the disk was replaced, or the address is stale"));
             }
             let mut messages = Vec::with_capacity(envelope.messages.len());
             for message in envelope.messages.into_iter().filter_map(wire::from_wire) {

@@ -53,7 +53,10 @@ impl Provisioner {
             .map(|restore| OrderKind::Restore { restore });
         let mut queues: Vec<OrderQueue> = cluster.nodes.iter().map(|_| OrderQueue::default()).collect();
         for (queue, node) in queues.iter_mut().zip(&cluster.nodes) {
-            queue.todo.extend([OrderKind::Join, OrderKind::Directory { nodes: directory.clone(), copy_bytes_per_second: None }]);
+            queue.todo.extend([
+                OrderKind::Join,
+                OrderKind::Directory { nodes: directory.clone(), copy_bytes_per_second: None, peer_ips: Default::default() },
+            ]);
             queue.todo.extend(archive.clone().into_iter().chain(restore.clone()));
             for (shard, slots, members) in shards.iter().filter(|(.., members)| members.iter().any(|member| member.store == node.store())) {
                 let origin = cluster.bucket.as_ref().and_then(|bucket| bucket.origin(*shard));
@@ -72,7 +75,11 @@ impl Provisioner {
             if other == node {
                 *queue = OrderQueue { todo: VecDeque::from([OrderKind::Join]), asked: None };
             }
-            queue.todo.push_back(OrderKind::Directory { nodes: directory.clone(), copy_bytes_per_second: None });
+            queue.todo.push_back(OrderKind::Directory {
+                nodes: directory.clone(),
+                copy_bytes_per_second: None,
+                peer_ips: Default::default(),
+            });
             queue.todo.extend(archive.clone().filter(|_| other == node));
         }
     }

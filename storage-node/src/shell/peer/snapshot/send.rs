@@ -91,7 +91,7 @@ pub async fn send(
         Code::Unavailable => SnapshotError::Unavailable(status.message().to_owned()),
         _ => SnapshotError::NotTaken(status.message().to_owned()),
     };
-    let mut client = peers.snapshots(head.to).ok_or_else(|| SnapshotError::Unavailable("its address is not known".to_owned()))?;
+    let connection = peers.snapshots(head.to).ok_or_else(|| SnapshotError::Unavailable("its address is not known".to_owned()))?;
     let (folder, source) = (unique_folder(outgoing, head.shard), Arc::clone(&tablet));
     let made = tokio::task::spawn_blocking(move || (source.defer_rewrites(), make_checkpoint(folder, &source))).await;
     let (deferred, checkpoint) = made.map_err(|error| SnapshotError::Read(error.to_string()))?;
@@ -106,6 +106,7 @@ pub async fn send(
         source: format!("{}-{}", head.from_peer, head.generation),
         found: Vec::new(),
     };
+    let mut client = connection.client().await.map_err(not_taken)?;
     first.found = client.find_files(first.clone()).await.map_err(not_taken)?.into_inner().files;
     let total_bytes: u64 = first.files.iter().map(|file| file.bytes).sum();
     let found_bytes: u64 = first.found.iter().filter_map(|number| first.files.get(*number as usize)).map(|file| file.bytes).sum();

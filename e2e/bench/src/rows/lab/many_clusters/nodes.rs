@@ -60,6 +60,7 @@ impl Nodes {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             newest_level: FeatureLevel::NEWEST,
             takes_outlines: true,
+            takes_peer_ips: true,
             may_add_archive: false,
             stored_level: Default::default(),
             is_log_full: false,
