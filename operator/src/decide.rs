@@ -251,7 +251,7 @@ fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decisi
     let unbounded = is_abandoned.then(|| View { is_archive_within_bound: true, ..view.clone() });
     let mut next = rollout::next(unbounded.as_ref().unwrap_or(view), &pods, &view::policy(&seen.cluster));
     if let Rollout::Evict { pod, .. } | Rollout::Restart { pod } = &next
-        && let Some(harm) = harm_of_rollout(seen, &seen.pods[pod])
+        && let Some(harm) = harm_of_rollout(seen, pod)
         && !(is_abandoned && matches!(harm, Unmet::CannotArchive { .. } | Unmet::ArchiveUnchecked { .. }))
     {
         next = Rollout::Blocked { pod: pod.clone(), unmet: vec![harm] };
@@ -275,7 +275,8 @@ fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decisi
 }
 
 /// What is wrong with new pods although all shards are whole, and would befall the next one, too.
-fn harm_of_rollout(seen: &Observation, next: &PodFact) -> Option<Unmet> {
+fn harm_of_rollout(seen: &Observation, name: &str) -> Option<Unmet> {
+    let next = &seen.pods[name];
     if next.is_crashed || planted(Mistake::RolloutUngated) {
         return None;
     }
@@ -291,6 +292,9 @@ fn harm_of_rollout(seen: &Observation, next: &PodFact) -> Option<Unmet> {
     // The Service loses nothing by a pod that is not ready either, as all are while a restore waits for new settings.
     if let Some(pod) = new.iter().find(|pod| next.is_ready && seen.pods.get(*pod).is_some_and(|fact| !fact.is_ready)) {
         return Some(Unmet::OtherPodUnready { pod: pod.clone() });
+    }
+    if let Some(pod) = view::pods_awaiting_dns(seen).into_iter().find(|pod| next.is_ready && pod.as_str() != name) {
+        return Some(Unmet::OtherPodAwaitsDns { pod: pod.clone() });
     }
     harm_to_archive(seen, &old, new)
 }

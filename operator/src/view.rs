@@ -65,6 +65,17 @@ pub fn location(seen: &Observation, pod: &str, zone: String) -> Location {
     Location { zone, machine: seen.pods.get(pod).map(|fact| fact.machine.clone()).unwrap_or_default() }
 }
 
+/// Whether DNS caches may hold an earlier address of a node. A pod has its address before its node starts, and uptimes need no common clock.
+fn is_within_dns_delay(seen: &Observation, report: &Report) -> bool {
+    report.uptime_millis < seen.cluster.spec.balance.leaders.dns_delay.millis().unwrap_or(0)
+}
+
+/// The ready pods that clients may not reach by name yet. A node that shuts down would hand its leaders to them.
+pub(crate) fn pods_awaiting_dns(seen: &Observation) -> Vec<&String> {
+    let young = seen.reports.iter().filter(|(_, report)| is_within_dns_delay(seen, report)).map(|(pod, _)| pod);
+    young.filter(|pod| seen.pods.get(*pod).is_some_and(|fact| fact.is_ready)).collect()
+}
+
 fn reporting(seen: &Observation, report: &Report, place: &Place) -> NodeView {
     NodeView {
         location: location(seen, &place.pod, place.zone.clone()),
@@ -77,6 +88,8 @@ fn reporting(seen: &Observation, report: &Report, place: &Place) -> NodeView {
         heard_age_millis: heard_age(seen, report.store),
         is_evicted: report.evicted_millis > 0,
         is_clock_off: report.problems.iter().any(|problem| problem.class == ProblemClass::ClockSkew),
+        // Where all nodes have just started, as in a new cluster, clients reach none better than another.
+        awaits_dns: is_within_dns_delay(seen, report) && !seen.reports.values().all(|other| is_within_dns_delay(seen, other)),
         replicas: report.shards.iter().map(|shard| shard.shard).collect(),
     }
 }
@@ -104,6 +117,7 @@ fn unreported(seen: &Observation, life: &Life, store: StoreId) -> NodeView {
         heard_age_millis: heard_age(seen, store),
         is_evicted: false,
         is_clock_off: false,
+        awaits_dns: false,
         replicas: BTreeSet::new(),
     }
 }

@@ -1,6 +1,9 @@
 //! `spec.balance`: how replicas and leaders are spread over the nodes.
 
-use crate::{Size, quantity::is_rate};
+use crate::{
+    Period, Size,
+    quantity::{is_period, is_rate},
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -31,10 +34,15 @@ pub struct LeaderBalance {
     /// between nodes. Default: 1.
     #[schemars(range(min = 1, max = 1_024))]
     pub tolerance: i32,
+    /// Time after the start of a node during which clients may still resolve its name to an old address. Until then, the operator moves
+    /// no leaders to it, and a rollout or drain does not go on to the next pod. Set it above the time for which your DNS servers and
+    /// clients cache an answer. A change applies without a restart. Default: 35s.
+    #[schemars(extend("x-kubernetes-validations" = [is_period("spec.balance.leaders.dnsDelay")]))]
+    pub dns_delay: Period,
 }
 
 impl Default for LeaderBalance {
     fn default() -> LeaderBalance {
-        LeaderBalance { tolerance: 1 }
+        LeaderBalance { tolerance: 1, dns_delay: Period("35s".to_owned()) }
     }
 }

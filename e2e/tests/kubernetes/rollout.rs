@@ -13,7 +13,10 @@ use strata_crds::KVClusterStatus;
 use strata_e2e::{
     failure::Failure,
     harness::{
-        kubernetes::{cluster::Cluster, manifest::manifest},
+        kubernetes::{
+            cluster::Cluster,
+            manifest::{NO_DNS_DELAY, manifest},
+        },
         wait,
     },
     say::say,
@@ -37,7 +40,7 @@ pub async fn a_changed_setting_rolls_through_without_a_failed_request(world: &mu
     let patient = PatientClients::start(&Arc::new(cluster.service()));
     load.until_acknowledged(200).await?;
     let before: Vec<_> = cluster.pods().await?.into_iter().map(|pod| pod.metadata.uid).collect();
-    world.kube.apply(&manifest(&cluster.name, "  limits:\n    connections: 5000\n")).await?;
+    world.kube.apply(&manifest(&cluster.name, "  limits:\n    connections: 5000\n").replace(NO_DNS_DELAY, "")).await?;
     let has_begun = |status: &KVClusterStatus| match &status.update {
         Some(update) if update.done == 1 => Ok(()),
         update => Err(format!("{update:?}")),

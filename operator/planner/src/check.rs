@@ -418,7 +418,12 @@ fn is_silent(node: &NodeView, policy: &Policy) -> bool {
 }
 
 fn may_lead(node: &NodeView, policy: &Policy) -> bool {
-    node.state == NodeState::Member && reports(node, policy) && !node.is_evicted && !node.is_clock_off && !node.is_leaving
+    node.state == NodeState::Member
+        && reports(node, policy)
+        && !node.is_evicted
+        && !node.is_clock_off
+        && !node.awaits_dns
+        && !node.is_leaving
 }
 
 /// The voters that stay where a shard gets a replica on `store`. Where all could stay, the new one replaces the one that it would crowd.

@@ -41,6 +41,7 @@
 //!     heard_age_millis: u64::MAX,
 //!     is_evicted: false,
 //!     is_clock_off: false,
+//!     awaits_dns: false,
 //!     is_leaving: false,
 //!     silent_millis: 0,
 //!     disk_bytes: 100 << 30,

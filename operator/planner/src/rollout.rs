@@ -86,6 +86,11 @@ pub enum Unmet {
         /// Its name.
         pod: String,
     },
+    /// Another pod would get leaders while clients may still resolve its name to an old address.
+    OtherPodAwaitsDns {
+        /// Its name.
+        pod: String,
+    },
     /// Shards of this node would be left without a quorum that answers and has caught up.
     QuorumAtRisk {
         /// How many.
@@ -235,6 +240,7 @@ impl fmt::Display for Unmet {
             Unmet::OtherNodeAway { store } => write!(out, "node {store} is down"),
             Unmet::OtherPodAway { pod } => write!(out, "pod {pod} is not running"),
             Unmet::OtherPodUnready { pod } => write!(out, "pod {pod} is not ready"),
+            Unmet::OtherPodAwaitsDns { pod } => write!(out, "pod {pod} started less than spec.balance.leaders.dnsDelay ago"),
             Unmet::QuorumAtRisk { shards, first } => {
                 write!(out, "{shards} of its shards would have no up-to-date quorum, such as {first}")
             }

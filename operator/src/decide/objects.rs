@@ -97,6 +97,9 @@ fn unavailable_max(seen: &Observation, state: &OperatorState) -> u32 {
     if !tables::are_all_slots_reported(seen, &Life::of(state)) {
         return 0;
     }
+    if !view::pods_awaiting_dns(seen).is_empty() {
+        return 0;
+    }
     let view = view::view(seen, &Life::of(state), Epoch(0), planned);
     evictions::unavailable_max(&view, &pods(seen), &view::policy(&seen.cluster))
 }

@@ -126,6 +126,8 @@ fn declared(options: &Options, zones: usize, uid: u64) -> KVCluster {
             "split": options.splits.map(|more| json!({ "minShards": options.shards + more })),
             "storage": { "size": "1Gi" },
             "repair": { "after": "1m" },
+            // The simulated network has no names.
+            "balance": { "leaders": { "dnsDelay": "0s" } },
             "bootstrap": { "attachFirst": options.attach_first },
         },
     });

@@ -5,11 +5,14 @@ use super::{
     lab::{ACCESS_KEY, SECRET_KEY},
 };
 
+/// The part of a [`manifest`] that spares scenarios the wait for DNS caches. Their clients bypass the lab's cache.
+pub const NO_DNS_DELAY: &str = "  balance:\n    leaders:\n      dnsDelay: 1ms\n";
+
 /// A cluster of three nodes in three zones; `more` is added to its spec.
 pub fn manifest(name: &str, more: &str) -> String {
     format!(
         "apiVersion: strata.dev/v1alpha1\nkind: KVCluster\nmetadata:\n  name: {name}\nspec:\n  version: {VERSION:?}\n  nodes: 3\n  \
-         zones: [a, b, c]\n  replicationFactor: 3\n  shards: 16\n  storage:\n    size: 1Gi\n{more}"
+         zones: [a, b, c]\n  replicationFactor: 3\n  shards: 16\n{NO_DNS_DELAY}  storage:\n    size: 1Gi\n{more}"
     )
 }
 

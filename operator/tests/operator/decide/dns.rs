@@ -62,3 +62,10 @@ fn only_nodes_that_take_them_are_told_ip_addresses() {
     let ips = serde_json::json!({"00000000000000a1": "192.0.2.7"});
     assert_eq!(told, [Some(ips.clone()), Some(ips), None]);
 }
+
+#[test]
+fn nodes_that_started_together_are_balanced_at_once() {
+    let mut seen = restarted(12, 1_000, "");
+    seen.reports.values_mut().for_each(|report| report.uptime_millis = 1_000);
+    assert!(orders(&seen).iter().any(|order| matches!(order, OrderKind::TransferLeader { .. })));
+}

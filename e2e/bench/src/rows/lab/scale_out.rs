@@ -48,8 +48,8 @@ pub async fn measure(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
     install::load_image(lab).await?;
     install::install().await?;
     let kube = Kube::connect().await?;
-    let rate = wish.copy_mib_per_second.map(|mib| format!("  balance:\n    rate: {mib}Mi\n")).unwrap_or_default();
-    kube.apply(&manifest(CLUSTER, &rate).replace("size: 1Gi", "size: 50Gi")).await?;
+    let rate = wish.copy_mib_per_second.map(|mib| format!("    rate: {mib}Mi\n")).unwrap_or_default();
+    kube.apply(&manifest(CLUSTER, "").replace("  balance:\n", &format!("  balance:\n{rate}")).replace("size: 1Gi", "size: 50Gi")).await?;
     let cluster = Cluster::new(&kube, CLUSTER);
     cluster.until_whole().await?;
     let endpoints = Arc::new(cluster.endpoints().await?);
