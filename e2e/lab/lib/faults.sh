@@ -27,6 +27,33 @@ heal() {
 # The mangle table, because it sees packets before and after every other decision, and kube-proxy leaves it alone.
 filter() { nsenter --target "$process_one" --net --mount timeout 20 iptables --wait --table mangle "$@"; }
 
+# set_rule yes|no TABLE CHAIN RULE…: whether the lab's network has this rule.
+set_rule() {
+  local iptables=(nsenter --target "$process_one" --net --mount timeout 20 iptables --wait --table "$2")
+  if "${iptables[@]}" --check "${@:3}" 2>/dev/null; then
+    [[ $1 == yes ]] || "${iptables[@]}" --delete "${@:3}"
+  else
+    [[ $1 == no ]] || "${iptables[@]}" --append "${@:3}"
+  fi
+}
+
+# block_port yes|no PORT: whether new TCP connections between nodes to this port go unanswered. Those that exist go on.
+block_port() {
+  [[ $2 =~ ^[0-9]+$ ]] || misuse "block and unblock need a port"
+  set_rule "$1" mangle FORWARD --protocol tcp --syn --destination-port "$2" --jump DROP
+}
+
+# dns_cache all|pods|none: who gets cached answers. The queries of pods are routed in, and those of "lab in" are local.
+dns_cache() {
+  local bypass=(--destination "$dns_address" --protocol udp --destination-port 53 --jump DNAT --to-destination "$dns_address:54")
+  case $1 in
+    all) set_rule no nat PREROUTING "${bypass[@]}" && set_rule no nat OUTPUT "${bypass[@]}" ;;
+    pods) set_rule no nat PREROUTING "${bypass[@]}" && set_rule yes nat OUTPUT "${bypass[@]}" ;;
+    none) set_rule yes nat PREROUTING "${bypass[@]}" && set_rule yes nat OUTPUT "${bypass[@]}" ;;
+    *) misuse "dns-cache needs all, pods or none" ;;
+  esac
+}
+
 # kill_all TARGET…: SIGKILL for all of them at once. A target is a component (etcd, kube-apiserver, node-1.kubelet,
 # node-2.containerd, s3 and so on: the names of the files in the pid folder), or a pod as NAMESPACE/POD or POD, whose
 # containers die while its sandbox lives.

@@ -207,6 +207,14 @@ metricsBindAddress: 127.0.0.1:10249
 conntrack: {maxPerCore: 0, min: 0}
 CONFIG
   cat >Corefile <<CONFIG
+# Without a cache, for those whom "lab dns-cache" sends here.
+.:54 {
+  bind $dns_address
+  kubernetes cluster.local in-addr.arpa {
+    kubeconfig $kubeconfig lab
+    pods insecure
+  }
+}
 .:53 {
   bind $dns_address
   ready $dns_address:8181

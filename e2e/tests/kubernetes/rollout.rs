@@ -15,6 +15,7 @@ use strata_e2e::{
     harness::{
         kubernetes::{
             cluster::Cluster,
+            lab::CachedFor,
             manifest::{NO_DNS_DELAY, manifest},
         },
         wait,
@@ -35,6 +36,7 @@ const CLIENTS: usize = 6;
 
 pub async fn a_changed_setting_rolls_through_without_a_failed_request(world: &mut World) -> Result<(), Failure> {
     let cluster = world.cluster().await?;
+    world.lab.cache_dns(CachedFor::All).await?;
     let load = world.load(&cluster).await?;
     let clients = RetryingClients::start(&cluster).await?;
     let patient = PatientClients::start(&Arc::new(cluster.service()));
@@ -56,7 +58,8 @@ pub async fn a_changed_setting_rolls_through_without_a_failed_request(world: &mu
     let done = patient.finish().await?;
     say(format!("clients of the Service: {} requests served, {} attempts repeated", done.served, done.repeated));
     Failure::unless(done.failed.is_empty() && done.served > 0, || format!("requests through the Service failed: {:?}", done.failed))?;
-    world.judge(&cluster, load).await
+    world.judge(&cluster, load).await?;
+    world.lab.cache_dns(CachedFor::Pods).await
 }
 
 /// Clients as users have them: with the retries of their library, which they take for granted.

@@ -1,5 +1,5 @@
 //! A restore loses volumes, nodes and the operator, and nobody helps. A gate before the lab's S3 server holds it in each phase that needs the bucket.
-//! An admission policy holds it before the nodes join, and a stopped DNS server between the creation of replicas and their first election.
+//! An admission policy holds it before the nodes join, and a blocked peer port between the creation of replicas and their first election.
 
 use crate::world::World;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -88,9 +88,9 @@ pub async fn a_restore_outlasts_losses_in_each_phase(world: &mut World) -> Resul
     world.kube.delete(&["validatingadmissionpolicybinding,validatingadmissionpolicy", "no-incarnation"]).await?;
     check_same(planned?, gate.until_held(&cluster).await?.incarnation)?;
 
-    world.lab.hold("coredns").await?;
+    world.lab.block_peers(true).await?;
     let planned = begin_again_and_lose_while_creating(world, &cluster).await;
-    world.lab.release("coredns").await?;
+    world.lab.block_peers(false).await?;
     check_same(planned?, finish(world, &cluster, &gate).await?)?;
     world.kube.delete(&["kvbackup/resumed", "kvobjectstore/gated"]).await
 }
@@ -119,7 +119,7 @@ async fn lose_while_joining(world: &World, cluster: &Cluster, gate: &Gate) -> Re
     lose_one_of_each(world, cluster, PODS[2]).await.map(|()| Some(planned))
 }
 
-/// Loses a majority, and returns the next incarnation. Its nodes cannot resolve each other, while the operator and the bucket need no names.
+/// Loses a majority, and returns the next incarnation. Its nodes cannot connect to each other, while the operator and the bucket use other ports.
 async fn begin_again_and_lose_while_creating(world: &World, cluster: &Cluster) -> Result<Option<String>, Failure> {
     let lost = cluster.status().await?.incarnation;
     for pod in &PODS[1..] {

@@ -58,6 +58,7 @@ pub async fn a_cluster_is_upgraded_under_load(world: &mut World) -> Result<(), F
     Failure::unless(done.failed.is_empty(), || format!("requests failed: {:?}", done.failed))?;
     world.judge(&cluster, load).await?;
     world.remove(&cluster).await?;
+    world.lab.cache_dns(lab::CachedFor::Pods).await?;
     let level = level_of(&world.cluster().await?).await?;
     Failure::unless(level == Some(NEWEST), || format!("a cluster that declares no level has {level:?}"))
 }
@@ -78,6 +79,8 @@ async fn begin_old(world: &World, programs: &Path) -> Result<Cluster, Failure> {
     let (image, archive) = (install::image().replace(install::VERSION, OLD), world.folder.join("old.tar"));
     lab::image(&image, &["strata-node", "strata-operator"].map(|name| programs.join(name)), &archive).await?;
     world.lab.load(&archive).await?;
+    // Older nodes find their peers only by name, and this cluster does not wait for caches.
+    world.lab.cache_dns(lab::CachedFor::Nobody).await?;
     set_operator(world, &image).await?;
     let cluster = Cluster::new(&world.kube, "upgraded");
     world.kube.apply(&manifest(&cluster.name, "").replace(install::VERSION, OLD)).await?;

@@ -13,7 +13,7 @@ use strata_e2e::{
         cluster::{Cluster, is_whole},
         install,
         kube::Kube,
-        lab::Lab,
+        lab::{CachedFor, Lab},
         manifest::{manifest, object_store},
     },
     harness::wait,
@@ -169,9 +169,9 @@ impl World {
     /// After a failure: nothing of any cluster stays. What goes wrong here shows in the next story.
     pub async fn start_over(&self) {
         // A scenario that is cut off does not release what it holds.
-        for component in ["coredns", "kube-scheduler"] {
-            drop(self.lab.release(component).await);
-        }
+        drop(self.lab.release("kube-scheduler").await);
+        drop(self.lab.block_peers(false).await);
+        drop(self.lab.cache_dns(CachedFor::Pods).await);
         for machine in ["node-1", "node-2", "node-3"] {
             drop(self.lab.thaw(machine).await);
             drop(self.lab.heal(machine).await);

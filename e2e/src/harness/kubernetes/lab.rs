@@ -60,6 +60,7 @@ impl Lab {
         let said = lab(&arguments, UP_DEADLINE).await?;
         let seconds = said.rsplit_once("seconds=").and_then(|(_, seconds)| seconds.trim().parse().ok());
         let lab = Lab { name: name.to_owned(), is_ours: lifetime == Lifetime::OfThisProcess };
+        lab.cache_dns(CachedFor::Pods).await?;
         Ok((lab, seconds.ok_or_else(|| Failure::broken(format!("lab up says {said:?}, and not how long it took")))?))
     }
 
@@ -174,6 +175,21 @@ impl Lab {
         self.verb("recycle", &[]).await.map(drop)
     }
 
+    /// Sets whether storage nodes on different machines fail to make new connections to each other. The operator still reaches them.
+    pub async fn block_peers(&self, is_blocked: bool) -> Result<(), Failure> {
+        self.verb(if is_blocked { "block" } else { "unblock" }, &["6390"]).await.map(drop)
+    }
+
+    /// Sets who gets cached DNS answers.
+    pub async fn cache_dns(&self, cached_for: CachedFor) -> Result<(), Failure> {
+        let word = match cached_for {
+            CachedFor::All => "all",
+            CachedFor::Pods => "pods",
+            CachedFor::Nobody => "none",
+        };
+        self.verb("dns-cache", &[word]).await.map(drop)
+    }
+
     async fn verb(&self, verb: &str, arguments: &[&str]) -> Result<String, Failure> {
         let mut all = vec![verb, &self.name];
         all.extend(arguments);
@@ -188,6 +204,17 @@ impl Drop for Lab {
             drop(Command::new(program_of_lab()).args(["down", &self.name]).stdin(Stdio::null()).status());
         }
     }
+}
+
+/// Who gets cached answers from the lab's DNS server.
+#[derive(Clone, Copy, Debug)]
+pub enum CachedFor {
+    /// Pods, and the clients in this process.
+    All,
+    /// Only pods, as after [`Lab::up`].
+    Pods,
+    /// Neither.
+    Nobody,
 }
 
 /// Builds an image of prebuilt programs into an archive.
