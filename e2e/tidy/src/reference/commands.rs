@@ -32,7 +32,10 @@ pub fn commands(table: &File, files: &[&File]) -> Result<String, String> {
     for name in &listed {
         let stem = name.trim_start_matches("r#");
         let file = files.iter().find(|file| file.stem() == stem).ok_or_else(|| format!("{name} has no file"))?;
-        let mut rows = rows(&file.text).into_iter();
+        // Subcommands may have files of their own, in a folder named after the command's file.
+        let folder = format!("{}/", file.path.trim_end_matches(".rs"));
+        let nested = files.iter().filter(|other| other.path.starts_with(&folder)).flat_map(|other| rows(&other.text));
+        let mut rows = rows(&file.text).into_iter().chain(nested);
         let row = rows.next().ok_or_else(|| format!("{} has no row", file.path))?;
         groups.entry(row.group.clone()).or_default().push(Described { usage: said(file)?, row, subcommands: rows.collect() });
     }
@@ -107,6 +110,15 @@ mod tests {
         let page = commands(&table, &[&get, &kind]).expect("it is complete");
         let rows = "| `GET key [A \\| B]` | 1.0.0 | Does it. |\n| `TYPE …` | 1.0.0 | Does it. |\n| `TYPE HELP` | 1.0.0 | Does it. |\n";
         assert!(page.contains("2 commands") && page.ends_with(rows), "{page}");
+    }
+
+    #[test]
+    fn good_a_subcommand_may_have_its_own_file() {
+        let table = File::new("command.rs", "    &client::SPEC,\n");
+        let client = File::new("command/client.rs", &format!("//! `CLIENT …`: connections.\n{}", row("client")));
+        let tracking = File::new("command/client/tracking.rs", &row("client|tracking"));
+        let page = commands(&table, &[&tracking, &client]).expect("it is complete");
+        assert!(page.ends_with("| `CLIENT …` | 1.0.0 | Does it. |\n| `CLIENT TRACKING` | 1.0.0 | Does it. |\n"), "{page}");
     }
 
     #[test]
