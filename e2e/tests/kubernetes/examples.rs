@@ -121,7 +121,7 @@ fn merge(whole: &mut Value, part: &Value) {
 }
 
 /// The objects of a chart that `helm lint` has no complaint about.
-async fn render(chart: &str, values: &Value) -> Result<Vec<Value>, Failure> {
+pub async fn render(chart: &str, values: &Value) -> Result<Vec<Value>, Failure> {
     let path = repository().join("charts").join(chart).display().to_string();
     let helm = |verb, argument| {
         Call::new("helm", &[verb, argument, &path, "--values=-", "--kube-version=1.30.0"], DEADLINE).input(values.to_string())
@@ -154,7 +154,7 @@ fn forbid_unknown_fields(schema: &mut Value) {
     }
 }
 
-fn documents(text: &str) -> Result<Vec<Value>, Failure> {
+pub fn documents(text: &str) -> Result<Vec<Value>, Failure> {
     let all = serde_yaml_ng::Deserializer::from_str(text).map(Value::deserialize).filter(|document| !matches!(document, Ok(Value::Null)));
     all.collect::<Result<_, _>>().map_err(Failure::of("parse YAML"))
 }

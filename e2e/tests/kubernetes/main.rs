@@ -19,6 +19,7 @@ mod lost_disks;
 mod machines;
 mod monitoring;
 mod neighbours;
+mod old_manifests;
 mod operator;
 mod plugin;
 mod readiness;
@@ -59,6 +60,7 @@ const STORIES: &[&str] = &[
     "a_cluster_is_declared_and_becomes_ready",
     "what_makes_no_sense_is_refused_in_a_sentence",
     "documented_examples_are_valid",
+    "old_examples_and_values_are_valid",
     "tenants_share_an_operator_and_no_identity",
     "objects_of_others_are_named_and_left_alone",
     "prepared_objects_are_used_and_orphans_adopted",
@@ -95,6 +97,7 @@ const STORIES: &[&str] = &[
     "damaged_volumes_are_repaired_under_load",
     "the_plugin_shows_a_cluster_and_backs_it_up",
     "a_standby_follows_from_afar_and_takes_over",
+    "old_examples_become_ready_and_are_backed_up",
     "a_schedule_makes_a_backup_and_deletes_an_old_one",
     "a_rehearsal_passes_and_then_names_a_damaged_object",
     "wrong_credentials_are_named_and_right_ones_heal",
@@ -107,6 +110,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "a_cluster_is_declared_and_becomes_ready" => install::a_cluster_is_declared_and_becomes_ready(world).await,
         "what_makes_no_sense_is_refused_in_a_sentence" => refused::what_makes_no_sense_is_refused_in_a_sentence(world).await,
         "documented_examples_are_valid" => examples::documented_examples_are_valid(world).await,
+        "old_examples_and_values_are_valid" => old_manifests::old_examples_and_values_are_valid(world).await,
         "tenants_share_an_operator_and_no_identity" => tenants::tenants_share_an_operator_and_no_identity(world).await,
         "objects_of_others_are_named_and_left_alone" => neighbours::objects_of_others_are_named_and_left_alone(world).await,
         "prepared_objects_are_used_and_orphans_adopted" => neighbours::prepared_objects_are_used_and_orphans_adopted(world).await,
@@ -148,6 +152,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "a_cluster_begins_from_rows_that_a_job_loaded" => load::a_cluster_begins_from_rows_that_a_job_loaded(world).await,
         "wrong_credentials_are_named_and_right_ones_heal" => bucket::wrong_credentials_are_named_and_right_ones_heal(world).await,
         "a_path_with_a_living_owner_is_refused" => bucket::a_path_with_a_living_owner_is_refused(world).await,
+        "old_examples_become_ready_and_are_backed_up" => old_manifests::old_examples_become_ready_and_are_backed_up(world).await,
         "a_schedule_makes_a_backup_and_deletes_an_old_one" => schedules::a_schedule_makes_a_backup_and_deletes_an_old_one(world).await,
         "a_rehearsal_passes_and_then_names_a_damaged_object" => schedules::a_rehearsal_passes_and_then_names_a_damaged_object(world).await,
         "a_table_is_replaced_under_load_and_restored" => tables::a_table_is_replaced_under_load_and_restored(world).await,
