@@ -94,12 +94,19 @@ impl Request {
             Wants::Any(_) if events.is_empty() => Reply::NullArray,
             Wants::Any(_) => Reply::Named(vec![(Reply::Bulk(self.key.clone()), Reply::Array(events))]),
             Wants::All(_) => Reply::Array(events),
-            // Client libraries expect the last two.
+            // Libraries need every field of Redis, and find them by name. Scripts rely on the places of the first four. Counting the events
+            // would take a read of the whole history, so the other values are those of an empty stream.
             Wants::Position => Reply::Map(vec![
                 (Reply::bulk("last-generated-id"), Reply::bulk(position.to_string())),
                 (Reply::bulk("groups"), Reply::Integer(0)),
                 (Reply::bulk("first-entry"), Reply::Null),
                 (Reply::bulk("last-entry"), Reply::Null),
+                (Reply::bulk("length"), Reply::Integer(0)),
+                (Reply::bulk("radix-tree-keys"), Reply::Integer(0)),
+                (Reply::bulk("radix-tree-nodes"), Reply::Integer(0)),
+                (Reply::bulk("max-deleted-entry-id"), Reply::bulk("0-0")),
+                (Reply::bulk("entries-added"), Reply::Integer(0)),
+                (Reply::bulk("recorded-first-entry-id"), Reply::bulk("0-0")),
             ]),
         }
     }
