@@ -57,6 +57,8 @@ pub struct RouteTable {
     pub peer_ips: BTreeMap<StoreId, IpAddr>,
     /// The stores that were declared lost.
     pub banned: BTreeSet<StoreId>,
+    /// The peers that this node has not heard of late.
+    pub silent: BTreeSet<StoreId>,
     /// The peers that may run a build from before feature level 7.
     older_builds: BTreeSet<StoreId>,
     /// The boot id of this process, a random number.

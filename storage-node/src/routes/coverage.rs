@@ -8,7 +8,7 @@
 //! | a leader changes during the round | also covers that shard | are refused |
 //! | this node has lost a shard since the slot map was made | also covers that shard | are refused once |
 //! | the slot map may lack a primary | also covers that primary's shards | are refused once |
-//! | the slot map is known to lack a primary | also covers that primary's shards | are refused for some seconds, or until it is reloaded |
+//! | the slot map is known to lack a primary | also covers that primary's shards | are refused until it is reloaded; except for Lettuce, for some seconds at most |
 //! | the slot map names a node that leads nothing | covers all shards | are refused if that node may be the only one that is asked |
 //!
 //! A refusal makes the client reload its map and repeat the round. The protocol tells a node neither when a round began nor how old the map is, so
@@ -25,7 +25,7 @@ use bytes::Bytes;
 pub use clients::{Client, Notice, Told};
 use clients::{Origin, Origins};
 pub use scans::{Scan, Scans};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{SlotRange, StoreId};
 
 /// The leaders of each table, by the table's name, since a client's map outlives a load.
@@ -44,6 +44,8 @@ pub struct Leaders {
     primaries: BTreeMap<StoreId, u64>,
     /// Whether there are fewer shards than nodes. Maps then name replicas, and often a single primary.
     has_few_shards: bool,
+    /// The nodes that CLUSTER NODES surely calls healthy masters, even if they lead nothing.
+    masters: Vec<StoreId>,
     origins: Origins,
 }
 
@@ -92,7 +94,14 @@ impl Coverage {
 
 impl Leaders {
     fn new(own: StoreId) -> Leaders {
-        Leaders { own, ranges: Vec::new(), primaries: BTreeMap::new(), has_few_shards: false, origins: Origins::default() }
+        Leaders {
+            own,
+            ranges: Vec::new(),
+            primaries: BTreeMap::new(),
+            has_few_shards: false,
+            masters: Vec::new(),
+            origins: Origins::default(),
+        }
     }
 
     fn observe(&mut self, routes: &RouteTable, name: &[u8], now_micros: u64) {
@@ -106,6 +115,8 @@ impl Leaders {
             false => vec![next(SlotRange::ALL, None)],
         };
         self.has_few_shards = self.ranges.len() == 1 || self.ranges.len() < routes.nodes().count();
+        self.masters =
+            routes.nodes().map(|node| node.store).filter(|store| !self.has_few_shards && !routes.silent.contains(store)).collect();
         let leaders = self.ranges.iter().filter_map(|range| range.leader);
         self.primaries = leaders.map(|leader| (leader, self.primaries.get(&leader).copied().unwrap_or(now_micros))).collect();
     }
@@ -130,7 +141,9 @@ impl Leaders {
             // No round is older than its map.
             return None;
         }
-        let notice = Notice { told, primaries: self.primaries.keys().copied().collect(), origin: client.origin() };
+        let masters = self.masters.iter().filter(|_| told == Told::AllNodes);
+        let named: BTreeSet<StoreId> = self.primaries.keys().chain(masters).copied().collect();
+        let notice = Notice { told, primaries: named.into_iter().collect(), origin: client.origin() };
         self.origins.note(&notice, true, now_micros);
         // Stale clients do not ask the newest primary, so no node may rely on its refusals.
         let is_established =
@@ -180,14 +193,23 @@ impl Leaders {
 
     /// Whether the origin was just refused, and its map still lacks a primary. That must end: a plain client may share the origin, and never reloads.
     fn awaits_reload(&self, origin: &Origin, now_micros: u64) -> bool {
-        origin.first_refused_micros.is_some_and(|micros| now_micros < micros + limits::RELOAD_MICROS)
-            && self.primaries.keys().any(|primary| *primary != self.own && origin.omits(*primary))
+        origin.first_refused_micros.is_some_and(|micros| now_micros < micros + limits::RELOAD_MICROS) && self.lacks_primary(origin)
+    }
+
+    fn lacks_primary(&self, origin: &Origin) -> bool {
+        self.primaries.keys().any(|primary| *primary != self.own && origin.omits(*primary))
+    }
+
+    /// Whether a client that reloads only in the background may have begun its round without a primary. If a replica knows no map of it, the map is
+    /// from before the replica's start.
+    fn awaits_refresh(&self, origin: &Origin, now_micros: u64) -> bool {
+        self.lacks_primary(origin) || origin.has_just_grown(now_micros) || (origin.map.is_none() && self.is_replica())
     }
 
     /// Begins this node's part of a round that must cover each slot exactly once. None if it must be refused.
     pub fn begin_exact(&self, client: &mut Client, now_micros: u64) -> Option<Round> {
         let origin = self.origin_of(client);
-        if self.awaits_reload(&origin, now_micros) {
+        if self.awaits_reload(&origin, now_micros) || (client.keeps_map_when_refused() && self.awaits_refresh(&origin, now_micros)) {
             return None;
         }
         let mut map_micros = origin.warned_micros(client, now_micros);

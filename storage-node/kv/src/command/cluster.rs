@@ -2,6 +2,8 @@
 //!
 //! Every node is announced as the master of what it leads. A node that leads nothing may be announced as a replica of the ranges it follows; one
 //! that leads something never is, since clients keep one role per address.
+//!
+//! A silent node is flagged `fail` once its slots have passed to others. Clients drop such nodes, so an earlier flag would make them skip its keys.
 
 use super::{Keys, Run, Spec};
 use crate::{
@@ -184,6 +186,18 @@ impl ClusterView {
     fn announced_replicas<'a>(&'a self, range: &'a LedRange) -> impl Iterator<Item = &'a ClusterNode> {
         range.replicas.iter().filter(|replica| self.leads_nothing(**replica)).filter_map(|replica| self.nodes.get(*replica))
     }
+
+    /// The master of an announced replica. CLUSTER NODES has room for one, so it is the leader of the first range that the node follows.
+    fn master_of(&self, node: usize) -> Option<&ClusterNode> {
+        let followed = self.ranges.iter().find(|range| range.replicas.contains(&node))?;
+        self.nodes.get(followed.leader).filter(|_| self.leads_nothing(node))
+    }
+}
+
+impl ClusterNode {
+    fn is_up(&self) -> bool {
+        self.is_connected || self.is_me
+    }
 }
 
 fn info(view: &ClusterView) -> Reply {
@@ -212,9 +226,11 @@ fn nodes(view: &ClusterView) -> Reply {
     let mut text = String::new();
     for (index, node) in view.nodes.iter().enumerate() {
         let me = if node.is_me { "myself," } else { "" };
-        let link = if node.is_connected || node.is_me { "connected" } else { "disconnected" };
+        let (role, master) = view.master_of(index).map_or(("master", "-"), |master| ("slave", master.id.as_str()));
+        let fail = if !node.is_up() && view.leads_nothing(index) { ",fail" } else { "" };
+        let link = if node.is_up() { "connected" } else { "disconnected" };
         let ClusterNode { id, host, port, .. } = node;
-        write!(text, "{id} {host}:{port}@{port} {me}master - 0 0 {} {link}", view.epoch).expect("a string takes every write");
+        write!(text, "{id} {host}:{port}@{port} {me}{role}{fail} {master} 0 0 {} {link}", view.epoch).expect("a string takes every write");
         for range in view.ranges_led_by(index) {
             let (first, last) = (range.slots.first(), range.slots.last());
             let shown = if first == last { first.to_string() } else { format!("{first}-{last}") };
@@ -234,7 +250,7 @@ fn slots(view: &ClusterView) -> Reply {
         let leader = view.nodes.get(range.leader)?;
         let mut parts =
             vec![Reply::Integer(i64::from(range.slots.first())), Reply::Integer(i64::from(range.slots.last())), describe(leader)];
-        parts.extend(view.announced_replicas(range).map(describe));
+        parts.extend(view.announced_replicas(range).filter(|replica| replica.is_up()).map(describe));
         Some(Reply::Array(parts))
     });
     Reply::Array(ranges.collect())
@@ -242,7 +258,7 @@ fn slots(view: &ClusterView) -> Reply {
 
 fn shards(view: &ClusterView) -> Reply {
     let describe = |node: &ClusterNode, role: &'static str| {
-        let health = if node.is_connected || node.is_me { "online" } else { "fail" };
+        let health = if node.is_up() || role == "master" { "online" } else { "fail" };
         let pairs = [
             ("id", Reply::bulk(node.id.clone())),
             ("port", Reply::Integer(i64::from(node.port))),

@@ -98,6 +98,7 @@ impl Control {
         cx.env.begin_tick();
         self.state.tick = cx.env.tick;
         self.tick_time(cx);
+        self.watch_silence();
         self.watch_readiness(cx);
         self.store_divergence(cx);
         self.watch_log_damage(cx);

@@ -6,6 +6,7 @@ use crate::{
     limits,
     routes::Route,
 };
+use std::collections::BTreeSet;
 use strata_archive::format::layout::LifeId;
 use strata_base::StoreId;
 
@@ -44,6 +45,14 @@ impl Control {
     pub(crate) fn note_heard(&mut self, from: StoreId, tick: u64) {
         let heard = self.state.heard.entry(from).or_default();
         *heard = tick.max(*heard);
+    }
+
+    /// By the tick: tells connections which peers are silent. A node that has just started has had no time to hear them.
+    pub(super) fn watch_silence(&mut self) {
+        let has_listened = self.state.tick > limits::UNHEARD_TICKS;
+        let silent: BTreeSet<StoreId> = self.state.others().filter(|store| has_listened && !self.state.is_heard(*store)).collect();
+        self.routes_changed |= silent != self.state.routes.silent;
+        self.state.routes.silent = silent;
     }
 
     pub(crate) fn on_gossip<T>(&mut self, cx: &mut ControlContext<'_, T>, from: StoreId, wall_ms: u64, routes: &[Route]) {

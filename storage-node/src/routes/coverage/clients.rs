@@ -44,6 +44,10 @@ impl Client {
         self.library.starts_with(b"go-redis")
     }
 
+    pub(super) fn keeps_map_when_refused(&self) -> bool {
+        self.library.starts_with(b"Lettuce")
+    }
+
     pub(super) fn origin(&self) -> Vec<u8> {
         [self.host.as_bytes(), &b" "[..], &self.library[..]].concat()
     }
@@ -54,7 +58,7 @@ impl Client {
 pub enum Told {
     /// The map of CLUSTER SLOTS or CLUSTER SHARDS.
     Primaries = 0,
-    /// The map of CLUSTER NODES, which calls every node a master.
+    /// The map of CLUSTER NODES, which lists every node. A script may ask them all, and a library only the healthy masters.
     AllNodes = 1,
     /// A refusal.
     ToReload = 2,
@@ -98,6 +102,8 @@ pub(super) struct Origin {
     pub(super) fetched_micros: u64,
     /// The primaries that this map named, sorted.
     primaries: Vec<StoreId>,
+    /// When a map last named a primary that the one before may have lacked.
+    grown_micros: Option<u64>,
     /// When it first asked a node for all keys without a map. That round may still be under way.
     first_asked_micros: Option<u64>,
     /// When it was first refused since its last map.
@@ -109,7 +115,12 @@ pub(super) struct Origin {
 impl Origin {
     /// Whether the last map gives its client no reason to ask a node.
     pub(super) fn omits(&self, node: StoreId) -> bool {
-        self.map == Some(Told::Primaries) && self.primaries.binary_search(&node).is_err()
+        self.map.is_some() && self.primaries.binary_search(&node).is_err()
+    }
+
+    /// Whether a round may still be under way with a map that lacks a primary of the last one.
+    pub(super) fn has_just_grown(&self, now_micros: u64) -> bool {
+        self.grown_micros.is_some_and(|micros| is_recent(micros, now_micros))
     }
 
     /// The earliest time at which the client may have got its map.
@@ -166,6 +177,10 @@ impl Origins {
             }
             Told::Part => origin.first_asked_micros = origin.first_asked_micros.or(Some(micros)),
             Told::Primaries | Told::AllNodes => {
+                let had_unknown_map = origin.map.is_none() && origin.first_refused_micros.is_some();
+                if had_unknown_map || notice.primaries.iter().any(|primary| origin.omits(*primary)) {
+                    origin.grown_micros = origin.grown_micros.max(Some(micros));
+                }
                 (origin.map, origin.fetched_micros) = (Some(notice.told), origin.fetched_micros.max(micros));
                 origin.primaries.clone_from(&notice.primaries);
                 origin.first_refused_micros = None;

@@ -235,7 +235,7 @@ impl Node for NodeInTable<'_> {
             host: node.client_host.clone(),
             port: node.cluster_port,
             is_me: node.store == self.host.store,
-            is_connected: true,
+            is_connected: !routes.silent.contains(&node.store),
         });
         let all = routes.announced(self.table);
         // Clients leave replicas out of their scans. redis-py 4 never changes a node's role, so none is named if every node could soon lead. It and
