@@ -144,7 +144,7 @@ conformance: ## Redis's own tests of strings, hashes and keys, against a standal
 	$(BUILD) --bin strata-node
 	@e2e/conformance $(UNIT)
 
-clients: ## redis-py, go-redis, Jedis and ioredis while leaders change, then Celery, BullMQ, Sidekiq and node-redis; needs Node.js, Maven and Ruby, too
+clients: ## redis-py, go-redis, Jedis, Lettuce and ioredis while leaders change, then Celery, BullMQ, Sidekiq and node-redis; needs Node.js, Maven and Ruby, too
 	@e2e/needs build scenarios clients
 	e2e/clients/install "$(STRATA_CACHE)/clients"
 	STRATA_CLIENTS="$(STRATA_CACHE)/clients" e2e/cached cargo test --locked --workspace --test processes libraries
