@@ -6,13 +6,14 @@ use crate::{
     tablet::{Tablet, TabletFamily},
 };
 use bytes::Bytes;
+use rocksdb::properties::BACKGROUND_ERRORS;
 use std::{
     ops::ControlFlow,
     sync::{MutexGuard, PoisonError},
 };
 
 impl RocksTabletStore {
-    /// Compacts the disowned ranges of every tablet that has no key left in them. Waits for the disk.
+    /// Compacts the disowned ranges of every tablet that has no key left in them. After a failure, the next call tries again. Waits for the disk.
     pub fn compact_disowned(&self) -> Result<(), EngineError> {
         self.compactable().map(|tablet| tablet.compact_disowned()).fold(Ok(()), Result::and)
     }
@@ -34,11 +35,18 @@ impl RocksTablet {
         if has_keys || ranges.is_empty() {
             return Ok(());
         }
+        // RocksDB's C API drops the status of a manual compaction, but RocksDB counts the failure before the call returns.
+        let failures = || self.db.property_int_value(BACKGROUND_ERRORS).map_err(EngineError::failed("cannot compact a tablet"));
+        let failures_before = failures()?;
         self.flush()?;
         for family in [TabletFamily::Meta, TabletFamily::Data] {
             ranges.iter().for_each(|(from, to)| self.db.compact_range_cf(self.family(family), Some(from), Some(to)));
         }
         self.rewrite_blobs_with_garbage();
+        if failures()? != failures_before {
+            let reason = format!("the cause is in {}", self.path.join("LOG").display());
+            return Err(EngineError::Failed { doing: "cannot compact a tablet", reason });
+        }
         self.disowned().retain(|range| !ranges.contains(range));
         Ok(())
     }
