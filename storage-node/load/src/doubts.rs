@@ -19,7 +19,11 @@ impl fmt::Display for Doubts {
         let doubts = [
             (self.rounded_keys, "keys look like 7.0 or 1.23457E+15: if they are ids, export them as text"),
             (self.escaped_rows, "rows have two backslashes inside quotes: for a file of Spark, give --quotes backslash"),
-            (self.lasting_keys, "keys expire in more than 10 years: if their times are not in seconds, give --time-unit"),
+            (
+                self.lasting_keys,
+                "keys expire in more than 10 years: if their times are not in seconds, give --time-unit; if they count from 1970, \
+                 name them with --expires-at-column",
+            ),
         ];
         doubts.into_iter().filter(|(count, _)| *count > 0).try_for_each(|(count, what)| writeln!(out, "check: {count} {what}"))
     }

@@ -11,8 +11,11 @@ const MILLI_NANOS: i128 = 1_000_000;
 const SECOND_NANOS: i128 = 1_000 * MILLI_NANOS;
 const YEAR_MILLIS: f64 = 366.0 * 86_400_000.0;
 
-/// Maximum time to live of a number whose unit neither a flag nor its column's name gives. A week in milliseconds reads as 19 years, and a time since 1970 as more than 50.
-pub(crate) const UNMARKED_TTL_MILLIS_MAX: f64 = 10.0 * YEAR_MILLIS;
+/// Maximum time to live without a warning. A week in milliseconds reads as 19 years, and a time since 1970 as more than 50.
+pub(crate) const USUAL_TTL_MILLIS_MAX: f64 = 10.0 * YEAR_MILLIS;
+
+/// Maximum time to live of a number whose unit neither a flag nor its column's name gives. Jobs write decades to mean "keep it".
+const UNMARKED_TTL_MILLIS_MAX: f64 = 100.0 * YEAR_MILLIS;
 
 /// Expire times in the 1970s, in seconds. Such a number is more likely a year, a date such as 20300131, or days since 1970. People write
 /// smaller ones to mean "expired".
@@ -93,7 +96,7 @@ pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, Str
         Time::Never => return Ok(None),
         Time::Number(number) if unit.is_none() && number.is_finite() && number * 1_000.0 > UNMARKED_TTL_MILLIS_MAX => {
             return Err(format!(
-                "is {number}, which is more than 10 years in seconds: give its unit with --time-unit s, ms, us or ns, or use \
+                "is {number}, which is more than 100 years in seconds: give its unit with --time-unit s, ms, us or ns, or use \
                  --expires-at-column for a time since 1970"
             ));
         }
@@ -171,7 +174,7 @@ pub(crate) fn check_unmarked_time(column: &[u8], cell: &Cell) -> Result<(), Stri
     match unit_in_name(column) {
         Some("s") => Ok(()),
         // The unit alone would not help: 30 days after 1970 have passed too.
-        Some(unit) if is_small && millis(number, Unit::from_str(unit, false).ok()) <= UNMARKED_TTL_MILLIS_MAX => Err(format!(
+        Some(unit) if is_small && millis(number, Unit::from_str(unit, false).ok()) <= USUAL_TTL_MILLIS_MAX => Err(format!(
             "is {number}, which looks like a time to live, since as an expire time it has long passed: name the column with --ttl-column \
              instead, and give --time-unit {unit}"
         )),
@@ -258,7 +261,7 @@ mod tests {
         }
         assert_eq!(ttl_ms(&text("INTERVAL '1 12:00:00' DAY TO SECOND"), None), Ok(Some(129_600_000)));
         assert_eq!(ttl_ms(&text("1 day 12:00:00"), Some(Unit::Nanoseconds)), Ok(Some(129_600_000)), "it has its own unit");
-        assert_eq!(ttl_ms(&text("1800000000"), Some(Unit::Seconds)), Ok(Some(1_800_000_000_000)), "57 years were asked for");
+        assert_eq!(ttl_ms(&text("18000000000"), Some(Unit::Seconds)), Ok(Some(18_000_000_000_000)), "570 years were asked for");
     }
 
     #[test]
@@ -314,7 +317,7 @@ mod tests {
 
     #[test]
     fn what_would_have_to_be_guessed_is_refused() {
-        let ttls = [("604800000", "--time-unit"), ("1893456000", "--expires-at-column"), ("2030-01-01", "--expires-at-column")];
+        let ttls = [("604800000000", "--time-unit"), ("1893456000000", "--expires-at-column"), ("2030-01-01", "--expires-at-column")];
         for (written, named) in ttls.into_iter().chain(["-1", "inf", "3,600", "1 month", "soon"].map(|written| (written, written))) {
             assert!(ttl_ms(&text(written), None).is_err_and(|error| error.contains(named)), "{written}");
         }

@@ -5,7 +5,7 @@ use crate::{
     csv::{self, CsvOptions},
     doubts::Doubts,
     encoding,
-    expiry::UNMARKED_TTL_MILLIS_MAX,
+    expiry::USUAL_TTL_MILLIS_MAX,
     format::{self, Compression, Format, HEAD_BYTES},
     json, parquet,
     part::Part,
@@ -81,7 +81,7 @@ impl Inputs<'_> {
         let input = peek(input, HEAD_BYTES).map_err(|error| cannot_read(part, &error))?;
         let format = format::format(head(&input)).map_err(|message| failed(part, message))?;
         let may_lack_unit = !matches!(format, Format::Rdb) && self.table.time_unit.is_none();
-        let (far_ms, mut lasting_keys) = (self.now_ms + UNMARKED_TTL_MILLIS_MAX as u64, 0);
+        let (far_ms, mut lasting_keys) = (self.now_ms + USUAL_TTL_MILLIS_MAX as u64, 0);
         self.read_rows(part, input, (format, compression), seen, &mut |row| {
             lasting_keys += u64::from(may_lack_unit && row.expire_ms > Some(far_ms));
             take(row)
