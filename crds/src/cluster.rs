@@ -419,6 +419,11 @@ pub struct Limits {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 64))]
     pub loops: Option<i32>,
+    /// Maximum number of bytes per second that RocksDB's flushes and compactions write on each node, such as `80Mi`. Keep it below the
+    /// throughput of the volume, so that the Raft log does not wait for them. Default: 128Mi for every four CPUs, at least 256Mi.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("x-kubernetes-validations" = [crate::quantity::is_rate("spec.limits.compactionRate")]))]
+    pub compaction_rate: Option<Size>,
 }
 
 impl Default for Limits {
@@ -429,6 +434,7 @@ impl Default for Limits {
             write_buffer: None,
             log: None,
             loops: None,
+            compaction_rate: None,
             disk_reserve: Size("256Mi".to_owned()),
         }
     }

@@ -171,6 +171,9 @@ pub struct Limits {
     /// Whether RocksDB uses direct I/O, so that data is cached in the block cache only, and not in the page cache as well. Useful if the data is many
     /// times larger than memory. Default: false.
     pub direct_io: bool,
+    /// Maximum rate at which RocksDB's flushes and compactions write, in bytes per second, at least 1000000. Default: 128 MiB for every four CPUs, at
+    /// least 256 MiB.
+    pub compaction_bytes_per_second: Option<u64>,
     /// Size of the Raft log on disk above which the node flushes memtables so that the log can be truncated, in bytes. Default: 25% of the
     /// memory, at most 2 GiB and an eighth of the volume.
     pub log_bytes: Option<u64>,
@@ -235,6 +238,7 @@ impl Default for Limits {
             block_cache_bytes: None,
             write_buffer_bytes: None,
             direct_io: false,
+            compaction_bytes_per_second: None,
             log_bytes: None,
             disk_reserve_bytes: 256 << 20,
         }
@@ -322,6 +326,10 @@ impl Config {
         if let Some(loops) = self.limits.loops.filter(|loops| !(1..=crate::limits::LOOPS_MAX).contains(loops)) {
             return Err(format!("limits.loops is {loops}: choose between 1 and {}, or remove it", crate::limits::LOOPS_MAX));
         }
+        let rate_min = crate::limits::COMPACTION_BYTES_PER_SECOND_MIN;
+        if let Some(rate) = self.limits.compaction_bytes_per_second.filter(|rate| *rate < rate_min) {
+            return Err(format!("limits.compaction_bytes_per_second is {rate}: choose at least {rate_min}, or remove it"));
+        }
         if self.limits.client_write_millis == 0 {
             return Err("limits.client_write_millis is 0: no client could be answered; choose at least 1".to_owned());
         }
@@ -367,6 +375,7 @@ const OVERRIDES: &[(&str, &str)] = &[
     ("LIMITS_BLOCK_CACHE_BYTES", "limits.block_cache_bytes"),
     ("LIMITS_WRITE_BUFFER_BYTES", "limits.write_buffer_bytes"),
     ("LIMITS_DIRECT_IO", "limits.direct_io"),
+    ("LIMITS_COMPACTION_BYTES_PER_SECOND", "limits.compaction_bytes_per_second"),
     ("LIMITS_LOG_BYTES", "limits.log_bytes"),
     ("LIMITS_DISK_RESERVE_BYTES", "limits.disk_reserve_bytes"),
     ("RAFT_TICK_MILLIS", "raft.tick_millis"),
@@ -413,7 +422,7 @@ const OVERRIDES: &[(&str, &str)] = &[
 ];
 
 /// What the names of keys that hold numbers end with.
-const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "_one_in", "connections", "loops"];
+const NUMBERS: &[&str] = &["_bytes", "_millis", "_seconds", "_per_second", "_one_in", "connections", "loops"];
 
 /// The keys that hold `true` or `false`.
 const SWITCHES: &[&str] = &[

@@ -289,6 +289,9 @@ pub const FILE_REWRITE_PERCENT_FREE: u64 = 10;
 /// The pause between the rewrites of two table files of an older release, in milliseconds: about as long as one rewrite takes.
 pub const FILE_REWRITE_PAUSE_MILLIS: u64 = 2_000;
 
+/// Minimum rate of flushes and compactions, in bytes per second. A lower number probably lacks its unit, and would stall all writes.
+pub const COMPACTION_BYTES_PER_SECOND_MIN: u64 = 1_000_000;
+
 /// Ticks between two heartbeats of a leader: several fit into the shortest election timeout, which is 10 ticks.
 pub const HEARTBEAT_TICKS: u64 = 2;
 

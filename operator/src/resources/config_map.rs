@@ -72,7 +72,7 @@ fn file(cluster: &KVCluster, stores: Stores<'_>, volume_bytes: Option<u64>) -> S
          {}\n[raft]\n\
          leases = {}\n{staleness}{plain}\
          \n[limits]\n\
-         connections = {}\n{}{}{}{}{}{}",
+         connections = {}\n{}{}{}{}{}{}{}",
         traces.unwrap_or_default(),
         client_access(cluster),
         cluster.spec.leases,
@@ -81,6 +81,7 @@ fn file(cluster: &KVCluster, stores: Stores<'_>, volume_bytes: Option<u64>) -> S
         size("write_buffer_bytes", sizing::write_buffer_bytes(&cluster.spec)),
         size("log_bytes", Some(sizing::log_bytes(&cluster.spec, volume_bytes))),
         size("disk_reserve_bytes", limits.disk_reserve.bytes()),
+        size("compaction_bytes_per_second", limits.compaction_rate.as_ref().and_then(Size::bytes)),
         cluster.spec.scrub.as_ref().map(scrub).unwrap_or_default(),
         stores
             .archive

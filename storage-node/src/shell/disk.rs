@@ -109,6 +109,7 @@ impl Disk {
             direct_io: config.limits.direct_io,
         };
         let tablets = RocksTabletStore::new(&data_dir.join(TABLETS_FOLDER), settings)?.within_memory(sizes.plan.limit_bytes);
+        let tablets = tablets.with_compaction_rate(config.limits.compaction_bytes_per_second);
         let mut survey = Survey::take(&data_dir, &identity, &tablets)?;
         // An older build changes STORE without its copy, and leaves the mark behind too.
         survey.identity_damage = found.map_or_else(Some, |(_, damage)| damage.filter(|_| !survey.log.is_marked && !survey.log.is_new));

@@ -3,6 +3,7 @@
 use crate::{
     cli::{bucket_arguments::BucketArguments, run::Failure},
     config::{self, Auth, ClientTls, Config, Listen},
+    limits::COMPACTION_BYTES_PER_SECOND_MIN,
     sizing::parse_size,
 };
 use clap::{ArgGroup, Args, builder::Resettable};
@@ -48,6 +49,9 @@ pub struct Arguments {
     /// Memory that the node may use, page cache included, such as 8GiB [default: the container's limit, else a quarter of the machine's]
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     memory: Option<u64>,
+    /// Maximum that flushes and compactions write per second, such as 80MiB [default: 128MiB for every four CPUs, at least 256MiB]
+    #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
+    compaction_rate: Option<u64>,
     /// Number of shards of a new data folder, up to 256. With more than one, writes can use several cores, and keys that are used together must share a hash slot, as in a cluster [default: the folder's number; 1 for a new one]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(SHARDS_MAX)))]
     pub(super) shards: Option<u16>,
@@ -127,6 +131,7 @@ impl Arguments {
         let tls = |(certificate, key)| ClientTls { certificate, key, client_ca: self.tls_client_ca.clone(), optional: false };
         config.client_tls = self.tls_certificate.clone().zip(self.tls_key.clone()).map(tls);
         config.limits.memory_bytes = self.memory;
+        config.limits.compaction_bytes_per_second = self.compaction_rate;
         config.scrub.interval_seconds = self.scrub_interval;
         (config.limits.client_idle_seconds, config.limits.client_keepalive_seconds) = (self.timeout, self.tcp_keepalive);
         config.archive = self.archive()?;
@@ -204,6 +209,11 @@ fn parse_retention(text: &str) -> Result<u64, String> {
     let of = |unit, millis: u64| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(millis);
     let millis = of('h', 3_600_000).or(of('d', 24 * 3_600_000)).filter(|millis| *millis >= RETENTION_MILLIS_MIN);
     millis.ok_or_else(|| "write hours or days, such as 168h or 7d, and at least 24h".to_owned())
+}
+
+fn parse_rate(text: &str) -> Result<u64, String> {
+    let rate = parse_size(text).ok().filter(|rate| *rate >= COMPACTION_BYTES_PER_SECOND_MIN);
+    rate.ok_or_else(|| "write a size of 1MiB or more, such as 80MiB".to_owned())
 }
 
 #[cfg(test)]

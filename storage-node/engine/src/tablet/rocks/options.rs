@@ -1,6 +1,6 @@
 //! How RocksDB is configured: what all tablets of a node share, and what each family adds.
 
-use super::memory::SharedMemory;
+use super::{RocksTabletStore, memory::SharedMemory};
 use crate::{EngineError, tablet::TabletFamily};
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, Options, PrepopulateBlobCache,
@@ -145,12 +145,21 @@ fn set_compression(options: &mut Options) {
 }
 
 /// Limits what the flushes and compactions of all tablets write together, so that the log's syncs do not queue behind them.
-fn limit_write_rate(options: &mut Options) {
+fn limit_write_rate(options: &mut Options, bytes_per_second: Option<u64>) {
     const BYTES_PER_SECOND_AND_THREAD: i64 = 128 << 20;
     const REFILL_MICROS: i64 = 10_000;
     /// Flushes come first, except once in this many times.
     const FAIRNESS: i32 = 10;
-    options.set_ratelimiter(BYTES_PER_SECOND_AND_THREAD * i64::from(compaction_threads()), REFILL_MICROS, FAIRNESS);
+    let stated = bytes_per_second.map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+    options.set_ratelimiter(stated.unwrap_or(BYTES_PER_SECOND_AND_THREAD * i64::from(compaction_threads())), REFILL_MICROS, FAIRNESS);
+}
+
+impl RocksTabletStore {
+    /// Sets the maximum rate at which flushes and compactions write; `None` is the default. To be called before a tablet is opened.
+    pub fn with_compaction_rate(mut self, bytes_per_second: Option<u64>) -> RocksTabletStore {
+        limit_write_rate(&mut self.options, bytes_per_second);
+        self
+    }
 }
 
 pub(super) fn shared_options(settings: RocksSettings, memory: &SharedMemory) -> Options {
@@ -169,7 +178,7 @@ pub(super) fn shared_options(settings: RocksSettings, memory: &SharedMemory) -> 
     options.set_writable_file_max_buffer_size(4 * block_bytes);
     options.set_atomic_flush(true);
     options.set_max_background_jobs(2);
-    limit_write_rate(&mut options);
+    limit_write_rate(&mut options, None);
     set_compression(&mut options);
     options.set_level_compaction_dynamic_level_bytes(true);
     options.set_bytes_per_sync(MIB as u64);
@@ -189,4 +198,27 @@ pub(super) fn shared_options(settings: RocksSettings, memory: &SharedMemory) -> 
     options.set_use_direct_reads(settings.direct_io);
     options.set_use_direct_io_for_flush_and_compaction(settings.direct_io);
     options
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tablet::{TabletChange, TabletStore};
+    use bytes::Bytes;
+    use std::time::{Duration, Instant};
+    use strata_base::ShardId;
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "RocksDB paces by the real clock, and a slow machine cannot break a lower bound")]
+    fn a_flush_keeps_to_the_compaction_rate() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 64 << 20, open_files: 512, direct_io: false };
+        let store = RocksTabletStore::new(folder.path(), settings).expect("a store").with_compaction_rate(Some(1_000_000));
+        let (tablet, mut rng) = (store.create(ShardId(1), 1).expect("a tablet"), fastrand::Rng::with_seed(1));
+        let mut random = |length: usize| std::iter::repeat_with(|| rng.u8(..)).take(length).collect::<Bytes>();
+        let changes = (0..1_000).map(|_| TabletChange::Put(TabletFamily::Data, random(16), random(500))).collect();
+        let start = Instant::now();
+        tablet.write(changes).and_then(|()| tablet.flush()).expect("it takes half a megabyte");
+        assert!(start.elapsed() > Duration::from_millis(400));
+    }
 }
