@@ -22,7 +22,7 @@ use k8s_openapi::jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use strata_crds::{ClientTls, ErrorClass, KVCluster, Reference, SecretKeyReference, TlsMode};
-use strata_kv::acl::UserFile;
+use strata_kv::acl::{UserFile, Users};
 
 /// The entry with the users, in the referenced Secret and in the mounted one.
 pub const USERS: &str = "users.acl";
@@ -41,6 +41,8 @@ pub struct AccessFact {
     pub is_incomplete: bool,
     /// What was rejected, or will stop working soon.
     pub problems: Vec<(ErrorClass, String)>,
+    /// Names the mounted users whose right to run scripts depends on the feature level.
+    pub script_warning: Option<String>,
     /// The pods that do not use all that they shall.
     pub late: BTreeSet<String>,
     /// The versions of referenced Secrets that all pods use, by name.
@@ -121,6 +123,8 @@ pub fn review(cluster: &KVCluster, secrets: &Secrets, in_use: &BTreeMap<String, 
         pass.take(("spec.auth.usersSecretRef", users), [(USERS, USERS)], ErrorClass::InvalidUsers, |[text]| {
             UserFile::parse(text.as_bytes()).map(drop).map_err(|error| format!("{USERS}, {error}; correct that line"))
         });
+        let file = pass.review.entries.get(USERS).and_then(|text| UserFile::parse(text.as_bytes()).ok());
+        pass.review.fact.script_warning = file.and_then(|file| Users::default().with_file(&file, None).script_warning());
     }
     if let Some(SecretKeyReference { name, key }) = password_of(cluster)
         && !secrets.get(name).is_some_and(|(entries, _)| entries.contains_key(key))

@@ -54,6 +54,7 @@ pub(crate) use archive::abandon::is_backup_abandoned;
 pub(crate) use retention::{needs_its_source, record_backup};
 pub(crate) use source::unfinished_copy;
 
+pub use access::SCRIPT_RIGHTS_STATED;
 pub use conflicts::unclaimed;
 pub use mirror::{MIRRORING, forced_promotions};
 pub use readiness::unobserved;

@@ -135,7 +135,8 @@ fn losses<'a>(before: &[Problem], now: &'a [Problem]) -> Vec<&'a Problem> {
 /// The changes of conditions that are worth an event.
 fn changes<'a>(before: &[Condition], now: &'a [Condition]) -> Vec<&'a Condition> {
     let told = now.iter().filter(|now| {
-        ["Ready", "ClientAccessReady", decide::LIMITS_FIT, decide::MIRRORING, decide::REPLICAS_SPREAD].contains(&now.type_.as_str())
+        ["Ready", "ClientAccessReady", decide::LIMITS_FIT, decide::MIRRORING, decide::REPLICAS_SPREAD, decide::SCRIPT_RIGHTS_STATED]
+            .contains(&now.type_.as_str())
     });
     // It has an event for each table.
     let told = told.filter(|now| now.reason != StreamStatus::FORCED_PROMOTION);
@@ -190,6 +191,7 @@ async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(
         let is_bad = !decision.status.problems.is_empty()
             || condition == decide::LIMITS_FIT
             || condition == decide::REPLICAS_SPREAD
+            || condition == decide::SCRIPT_RIGHTS_STATED
             || (condition == decide::MIRRORING && status == "False");
         let kind = if is_bad { EventType::Warning } else { EventType::Normal };
         act::tell(context, seen, kind, reason.clone(), message.clone()).await?;

@@ -15,6 +15,9 @@ use strata_crds::{AccessStatus, KVClusterStatus};
 /// The condition of clusters that declare any of it.
 const CONDITION: &str = "ClientAccessReady";
 
+/// The condition that is present, and false, while a user's right to run scripts depends on the feature level.
+pub const SCRIPT_RIGHTS_STATED: &str = "ScriptRightsStated";
+
 /// Clients get an authority before nodes get its certificate.
 pub(super) fn acts(seen: &Observation) -> impl Iterator<Item = Act> {
     let published = seen.access.authorities.as_ref().map(|pem| resources::tls_authorities(&seen.cluster, pem));
@@ -77,7 +80,7 @@ fn is_for_protected_pod(seen: &Observation, service: &str) -> bool {
 }
 
 pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
-    status.conditions.retain(|condition| condition.type_ != CONDITION);
+    status.conditions.retain(|condition| condition.type_ != CONDITION && condition.type_ != SCRIPT_RIGHTS_STATED);
     let fact = &seen.access;
     let others = status.problems.len();
     for (class, message) in &fact.problems {
@@ -109,4 +112,7 @@ pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
         (status::TRUE, "Loaded".to_owned(), "every node uses the declared certificates and users".to_owned())
     };
     status.conditions.push(status::condition(seen, CONDITION, value, &reason, &message));
+    if let Some(warning) = &fact.script_warning {
+        status.conditions.push(status::condition(seen, SCRIPT_RIGHTS_STATED, status::FALSE, "ScriptsNotInWrite", warning));
+    }
 }

@@ -309,6 +309,25 @@ impl Users {
         self.0.keys()
     }
 
+    /// A warning that names the enabled users whose right to run scripts depends on the feature level, with the remedy.
+    pub fn script_warning(&self) -> Option<String> {
+        const NAMES_MAX: usize = 10;
+        let mut affected = self.0.iter().filter(|(_, user)| user.is_on && user.selectors.iter().any(Selector::depends_on_level));
+        // In a line that lacks its name, a password may stand in that place.
+        let show =
+            |name: &Bytes| shown(if name.starts_with(b">") { &b"(redacted)"[..] } else { &name[..] }, limits::SHOWN_BYTES_MAX).into_owned();
+        let names: Vec<String> = affected.by_ref().take(NAMES_MAX).map(|(name, _)| show(name)).collect();
+        if names.is_empty() {
+            return None;
+        }
+        let (names, more) = (names.join(", "), if affected.next().is_some() { " and others" } else { "" });
+        Some(format!(
+            "from feature level {} on, @write neither allows nor denies EVAL, EVALSHA and FCALL, which affects these users: {names}{more}; \
+             after their rule about @write, add `+eval +evalsha +fcall` to allow scripts, or `-eval -evalsha -fcall` to deny them",
+            FeatureLevel::REDIS_CATEGORIES
+        ))
+    }
+
     /// Whether a connection must name a user, or give the password of `default`, before it may do anything.
     pub fn require_password(&self) -> bool {
         self.get(DEFAULT_USER).is_none_or(|user| !user.takes_any_password || !user.is_on)

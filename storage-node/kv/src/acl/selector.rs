@@ -241,6 +241,11 @@ impl Selector {
         Ok(())
     }
 
+    /// Whether the rules allow other commands below [`FeatureLevel::REDIS_CATEGORIES`] than from it on.
+    pub fn depends_on_level(&self) -> bool {
+        self.commands[0].allowed != self.commands[1].allowed
+    }
+
     fn commands_at(&self, level: FeatureLevel) -> &Commands {
         &self.commands[usize::from(level >= FeatureLevel::REDIS_CATEGORIES)]
     }

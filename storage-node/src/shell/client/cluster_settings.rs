@@ -189,6 +189,9 @@ impl Known {
             (None, Some(password)) => users.with_password(Some(password)),
             (None, None) => users,
         };
+        if let Some(warning) = users.script_warning().filter(|warning| self.made.load().script_warning().as_ref() != Some(warning)) {
+            tracing::warn!("{warning}");
+        }
         self.made.store(Arc::new(users.with_declarations(self.declared())));
     }
 }
