@@ -294,7 +294,8 @@ fn harm_of_rollout(seen: &Observation, name: &str) -> Option<Unmet> {
     if let Some(pod) = new.iter().find(|pod| next.is_ready && seen.pods.get(*pod).is_some_and(|fact| !fact.is_ready)) {
         return Some(Unmet::OtherPodUnready { pod: pod.clone() });
     }
-    if let Some(pod) = view::pods_awaiting_dns(seen).into_iter().find(|pod| next.is_ready && pod.as_str() != name) {
+    let is_other_ready = |pod: &str| pod != name && seen.pods.get(pod).is_some_and(|fact| fact.is_ready);
+    if let Some(pod) = view::pods_awaiting_dns(seen).into_iter().find(|pod| next.is_ready && is_other_ready(pod.as_str())) {
         return Some(Unmet::OtherPodAwaitsDns { pod: pod.clone() });
     }
     harm_to_archive(seen, &old, new)

@@ -70,10 +70,9 @@ fn is_within_dns_delay(seen: &Observation, report: &Report) -> bool {
     report.uptime_millis < seen.cluster.spec.balance.leaders.dns_delay.millis().unwrap_or(0)
 }
 
-/// The ready pods that clients may not reach by name yet. A node that shuts down would hand its leaders to them.
+/// The pods that clients may not reach by name yet. A node that shuts down would hand its leaders to them.
 pub(crate) fn pods_awaiting_dns(seen: &Observation) -> Vec<&String> {
-    let young = seen.reports.iter().filter(|(_, report)| is_within_dns_delay(seen, report)).map(|(pod, _)| pod);
-    young.filter(|pod| seen.pods.get(*pod).is_some_and(|fact| fact.is_ready)).collect()
+    seen.reports.iter().filter(|(_, report)| is_within_dns_delay(seen, report)).map(|(pod, _)| pod).collect()
 }
 
 fn reporting(seen: &Observation, report: &Report, place: &Place) -> NodeView {

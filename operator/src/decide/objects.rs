@@ -97,6 +97,7 @@ fn unavailable_max(seen: &Observation, state: &OperatorState) -> u32 {
     if !tables::are_all_slots_reported(seen, &Life::of(state)) {
         return 0;
     }
+    // Before such a pod is ready: from then on, Kubernetes would allow the next eviction without waiting for a pass.
     if !view::pods_awaiting_dns(seen).is_empty() {
         return 0;
     }

@@ -45,8 +45,10 @@ fn a_rollout_goes_on_after_the_dns_delay() {
 
 #[test]
 fn a_drain_goes_on_after_the_dns_delay() {
-    for (uptime_millis, expected) in [(34_999, true), (35_000, false)] {
-        let acts = decide(&restarted(2, uptime_millis, "")).acts;
+    for (uptime_millis, is_ready, expected) in [(1_000, false, true), (34_999, true, true), (35_000, true, false), (35_000, false, false)] {
+        let mut seen = restarted(2, uptime_millis, "");
+        seen.pods.get_mut("orders-a-0").expect("it exists").is_ready = is_ready;
+        let acts = decide(&seen).acts;
         let closes = acts.iter().any(|act| matches!(act, Act::Apply(object) if object.data["spec"]["maxUnavailable"] == 0));
         assert_eq!(closes, expected, "after {uptime_millis} ms");
     }
