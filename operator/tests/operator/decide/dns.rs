@@ -71,3 +71,14 @@ fn nodes_that_started_together_are_balanced_at_once() {
     seen.reports.values_mut().for_each(|report| report.uptime_millis = 1_000);
     assert!(orders(&seen).iter().any(|order| matches!(order, OrderKind::TransferLeader { .. })));
 }
+
+#[test]
+fn an_outdated_pod_that_is_silent_behind_a_crashing_proxy_waits_for_nothing() {
+    for (is_silent, has_crashed_container) in [(true, true), (true, false), (false, true)] {
+        let mut seen = restarted(2, 1_000, "pod orders-b-0 outdated\nshard 0 led by a1");
+        seen.pods.get_mut("orders-b-0").expect("it exists").has_crashed_container = has_crashed_container;
+        seen.reports.retain(|pod, _| !is_silent || pod != "orders-b-0");
+        let restarts = decide(&seen).acts.contains(&Act::Restart { pod: "orders-b-0".to_owned() });
+        assert_eq!(restarts, is_silent && has_crashed_container, "silent: {is_silent}, crashing: {has_crashed_container}");
+    }
+}
