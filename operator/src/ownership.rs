@@ -32,13 +32,14 @@ pub fn is_labelled(names: &Names, object: &ObjectMeta) -> bool {
 }
 
 /// Whether a volume claim that lacks the cluster's label shows that it belongs to something else. Otherwise a user has prepared it for the cluster.
-pub fn is_foreign_claim(claim: &ObjectMeta) -> bool {
+pub fn is_foreign_claim(cluster: &ObjectMeta, claim: &ObjectMeta) -> bool {
     // With `deletionPolicy.volumes: Delete`, Kubernetes gives a prepared claim to the cluster's StatefulSet, whose name is checked by itself.
     let set = claim.name.as_deref().and_then(|name| Some(name.strip_prefix("data-")?.rsplit_once('-')?.0));
     let is_other = |owner: &OwnerReference| owner.kind != "StatefulSet" || Some(owner.name.as_str()) != set;
     claim.owner_references.iter().flatten().any(is_other)
         || label(claim, LABEL_CLUSTER).is_some()
-        || APPLICATION_LABELS.iter().any(|key| label(claim, key).is_some_and(|name| name != "strata"))
+        // Charts and kustomizations put the same labels on all their objects.
+        || APPLICATION_LABELS.iter().any(|key| label(claim, key).is_some_and(|name| name != "strata" && Some(name) != label(cluster, key)))
         || is_from_template(claim) == Some(true)
 }
 
@@ -64,7 +65,9 @@ mod tests {
     fn a_claim_is_prepared_unless_it_shows_another_use() {
         let owned = |kind: &str| json!({"ownerReferences": [{"apiVersion": "v1", "kind": kind, "name": "billing", "uid": "1"}]});
         let made_by = |manager: &str| json!({"managedFields": [{"manager": manager, "fieldsV1": {"f:spec": {"f:accessModes": {}}}}]});
+        let cluster: ObjectMeta = serde_json::from_value(json!({"labels": {"app.kubernetes.io/name": "shop"}})).expect("metadata");
         for (mut claim, is_foreign) in [
+            (json!({"labels": {"app.kubernetes.io/name": "shop"}}), false),
             (made_by("kubectl-create"), false),
             (json!({"labels": {"app.kubernetes.io/managed-by": "Helm", "app": "strata"}}), false),
             (owned("StatefulSet"), false),
@@ -74,7 +77,7 @@ mod tests {
             (json!({"labels": {"strata.dev/cluster": "other"}}), true),
         ] {
             claim["name"] = json!("data-billing-0");
-            assert_eq!(is_foreign_claim(&serde_json::from_value(claim.clone()).expect("metadata")), is_foreign, "{claim}");
+            assert_eq!(is_foreign_claim(&cluster, &serde_json::from_value(claim.clone()).expect("metadata")), is_foreign, "{claim}");
         }
     }
 

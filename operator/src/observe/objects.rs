@@ -98,7 +98,7 @@ pub async fn owners(reader: Reader<'_>, seen: &mut Seen, wanted: Vec<(String, St
         let is_ours = if *resource == claim { ownership::is_labelled(&names, &found) } else { ownership::is_ours(&names, &found) };
         if is_ours {
             seen.uids.extend(found.uid.map(|uid| ((kind, name), uid)));
-        } else if *resource == claim && !ownership::is_foreign_claim(&found) {
+        } else if *resource == claim && !ownership::is_foreign_claim(&seen.observation.cluster.metadata, &found) {
             prepared.push((kind, name));
         } else {
             seen.observation.foreign.insert((kind, name));
