@@ -114,6 +114,12 @@ impl Reader<'_> {
         self.select(&ListParams::default().labels(&format!("{key}={value}")), |object: &K| is_labelled(object) && is_wanted(object)).await
     }
 
+    /// The object with a name, if there is one. It needs only the right to list.
+    pub async fn list_named<K: Kind>(self, name: &str) -> Result<Vec<K>, Error> {
+        let named = ListParams::default().fields(&format!("metadata.name={name}"));
+        self.select(&named, |object: &K| object.meta().name.as_deref() == Some(name)).await
+    }
+
     async fn select<K: Kind>(self, live: &ListParams, is_wanted: impl Fn(&K) -> bool) -> Result<Vec<K>, Error> {
         let mut found: Vec<K> = match self.cache() {
             Some(cache) => cache.state_filter(is_wanted).into_iter().map(Arc::unwrap_or_clone).collect(),

@@ -47,7 +47,7 @@ impl Applied {
         let ranges = |service: Service| Some((service.name_any(), service.spec?.load_balancer_source_ranges?));
         self.source_ranges = services.into_iter().filter_map(ranges).collect();
         self.note(&list::<ConfigMap>(reader, names).await?);
-        let accounts = reader.list(|account: &ServiceAccount| account.name_any() == names.account()).await?;
+        let accounts = reader.list_named::<ServiceAccount>(&names.account()).await?;
         self.has_prepared_account = accounts.iter().any(|account| !ownership::is_ours(names, &account.metadata));
         if !self.has_prepared_account {
             self.note(&accounts);
