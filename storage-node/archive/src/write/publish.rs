@@ -14,8 +14,8 @@ use crate::{
         documents::{ChildDocument, ClusterDocument, Document, ParentReference},
         layout::Name,
     },
-    limits::PUBLISH_RETRY_MS,
-    store::{ObjectError, Request},
+    limits::{KEY_WRITE_PERIOD_MS, PUBLISH_RETRY_MS, RETRY_MS_MAX},
+    store::{ErrorClass, ObjectError, Request},
     task::{Client, Object, Task},
 };
 use bytes::Bytes;
@@ -61,11 +61,10 @@ impl Operation {
         }))
     }
 
-    /// Deletes a cluster document that has admitted nobody. It tries once: a late repetition could delete a document of another copy of the
-    /// volumes. If that fails, the other copy overwrites the document once it counts as abandoned.
-    pub fn withdraw(at: ParentReference, number: u64) -> Operation {
+    /// Deletes a cluster document that has admitted nobody. If that fails, another copy of the volumes overwrites it once it counts as abandoned.
+    pub fn withdraw(at: ParentReference, number: u64, document: Bytes) -> Operation {
         Operation(Task::new(|client| async move {
-            client.ask_best_effort(&at.place, Request::Delete { key: at.path.key(Name::Cluster(at.incarnation, number)) }).await;
+            withdraw(&client, &at, number, document).await;
             Outcome::Withdrawn
         }))
     }
@@ -99,6 +98,20 @@ async fn register(client: Client, parent: ParentReference, child: IncarnationId)
     }
 }
 
+/// A store may throttle the deletion because the upload was just before it. Only then is it repeated, once and soon: a late repetition could
+/// delete a document of the other copy.
+async fn withdraw(client: &Client, at: &ParentReference, number: u64, document: Bytes) {
+    let (key, until_ms) = (at.path.key(Name::Cluster(at.incarnation, number)), client.now_ms() + RETRY_MS_MAX);
+    let deleted = client.ask_once(&at.place, Request::Delete { key: key.clone() }).await;
+    if deleted.is_err_and(|error| error.class == ErrorClass::Throttled) {
+        client.wait_until(client.now_ms() + KEY_WRITE_PERIOD_MS).await;
+        let found = client.ask_best_effort(&at.place, Request::get(key.clone())).await;
+        if found.is_some_and(|found| found.into_bytes() == document) && client.now_ms() < until_ms {
+            client.ask_best_effort(&at.place, Request::Delete { key }).await;
+        }
+    }
+}
+
 /// Pauses after a failure. The task's own pauses would stay short, since the reads between two attempts succeed.
 async fn put_once(client: &Client, at: &ParentReference, name: Name, bytes: Bytes) {
     if client.ask_once(&at.place, Request::put(at.path.key(name), bytes)).await.is_err() {
@@ -110,12 +123,16 @@ async fn put_once(client: &Client, at: &ParentReference, name: Name, bytes: Byte
 mod tests {
     use super::*;
     use crate::{
-        store::{ErrorClass, SimulatedObjects},
+        store::SimulatedObjects,
         testing::{INCARNATION, World, at, layout},
     };
 
     /// Runs an operation whose first write times out while `meanwhile` happens. Returns the outcome and the keys of all writes.
-    fn run(world: &World, mut operation: Operation, meanwhile: impl Fn()) -> (Option<Outcome>, Vec<String>) {
+    fn run(world: &World, operation: Operation, meanwhile: impl Fn()) -> (Option<Outcome>, Vec<String>) {
+        run_failing(world, operation, ErrorClass::Timeout, meanwhile)
+    }
+
+    fn run_failing(world: &World, mut operation: Operation, class: ErrorClass, meanwhile: impl Fn()) -> (Option<Outcome>, Vec<String>) {
         let mut writes = Vec::new();
         for now_ms in (0..10_000).step_by(100) {
             let mut calls = operation.step(now_ms, TaskEvent::Tick);
@@ -123,7 +140,7 @@ mod tests {
                 writes.extend(request.is_write().then(|| request.key().to_owned()));
                 let answered = if request.is_write() && writes.len() == 1 {
                     meanwhile();
-                    Err(ObjectError::new(ErrorClass::Timeout, "no answer"))
+                    Err(ObjectError::new(class, "it has failed"))
                 } else {
                     world.bucket.answer(now_ms, request).result
                 };
@@ -147,6 +164,17 @@ mod tests {
     fn neither_an_upload_nor_a_withdrawal_is_repeated() {
         let (world, once) = (World::new(&[(1, None)]), vec![layout().key(Name::Cluster(INCARNATION, 4))]);
         assert_eq!(run(&world, Operation::upload(at(1), 4, "document".into()), || {}), (Some(Outcome::Sent), once.clone()));
-        assert_eq!(run(&world, Operation::withdraw(at(1), 4), || {}), (Some(Outcome::Withdrawn), once));
+        world.put(Name::Cluster(INCARNATION, 4), "document".into());
+        assert_eq!(run(&world, Operation::withdraw(at(1), 4, "document".into()), || {}), (Some(Outcome::Withdrawn), once));
+    }
+
+    #[test]
+    fn a_throttled_withdrawal_is_repeated_unless_the_document_was_replaced() {
+        for (stored, attempts) in [("ours", 2), ("theirs", 1)] {
+            let (world, operation) = (World::new(&[(1, None)]), Operation::withdraw(at(1), 4, "ours".into()));
+            let store = || world.put(Name::Cluster(INCARNATION, 4), stored.into());
+            let (outcome, writes) = run_failing(&world, operation, ErrorClass::Throttled, store);
+            assert_eq!((outcome, writes.len()), (Some(Outcome::Withdrawn), attempts), "{stored}");
+        }
     }
 }

@@ -59,6 +59,9 @@ use strata_node_api::{ClaimState, MemberRole};
 impl Archiver {
     /// Goes on with the claim and the documents, if this node leads the first shard.
     pub(super) fn run_publication<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        if self.open.as_ref().is_some_and(|open| open.publication.is_withdrawing()) {
+            return self.tick_operation(cx);
+        }
         let (first, now_ms) = (cx.shards.first_shard_led(), cx.env.now.monotonic_ms);
         let (is_behind, lacks_leader) = (self.state.is_behind(), first.is_some() && self.lacks_remote_leader(&cx.view()));
         let Some(open) = self.open().filter(|_| !is_behind) else { return };
@@ -341,12 +344,12 @@ impl Archiver {
     /// The volumes are behind. If this leader has just replaced the processes of another copy, it deletes that document, which has admitted nobody,
     /// and the other copy goes on.
     pub(super) fn withdraw_document<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
-        let (Some(open), Some(Agreed { number, .. })) = (&mut self.open, agreed_document(cx)) else { return };
+        let (Some(open), Some(Agreed { number, document })) = (&mut self.open, agreed_document(cx)) else { return };
         let has_replaced = open.publication.uploaded(number).is_some_and(|audited| audited.finding.replaces_all);
         if has_replaced && open.publication.sent == Some(number) && !open.is_registered {
             open.publication.has_withdrawn = true;
             let at = location(&self.settings, open.first.incarnation);
-            self.begin_operation(cx, Operation::withdraw(at, number));
+            self.begin_operation(cx, Operation::withdraw(at, number, document));
         }
     }
 

@@ -185,6 +185,19 @@ fn a_document_that_arrives_between_two_terms_as_leader_is_no_sign_of_old_volumes
 }
 
 #[test]
+fn a_withdrawal_gets_ticks_although_the_volumes_are_behind() {
+    let mut node = Node::archiving();
+    assert!(node.document(2).is_some());
+    let (archiver, mut cx) = node.host.archiver_mut();
+    archiver.volumes_are_behind(&mut cx, START_MS);
+    let waiting = (archiver.next_attempt(), Operation::withdraw(location(&archiver.settings, INCARNATION), 2, Bytes::new()));
+    let publication = &mut archiver.open().expect("it was opened").publication;
+    (publication.has_withdrawn, publication.operation) = (true, Some(waiting));
+    node.run(2);
+    assert_eq!(node.document(2), None);
+}
+
+#[test]
 fn a_fenced_node_begins_a_new_archive_and_ignores_peers_of_the_old_one() {
     use crate::host::PeerMessage;
     let mut node = Node::archiving();
