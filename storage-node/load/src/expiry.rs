@@ -94,6 +94,7 @@ enum Time {
 pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, String> {
     let millis = match time(cell) {
         Time::Never => return Ok(None),
+        Time::Number(number) if unit == Some(Unit::Seconds) && means_forever(number) => return Ok(None),
         Time::Number(number) if unit.is_none() && number.is_finite() && number * 1_000.0 > UNMARKED_TTL_MILLIS_MAX => {
             return Err(format!(
                 "is {number}, which is more than 100 years in seconds: give its unit with --time-unit s, ms, us or ns, or use \
@@ -106,6 +107,14 @@ pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, Str
         Time::Unreadable => f64::NAN,
     };
     within(millis).ok_or_else(|| format!("{}is not a time to live: write seconds from 0 on, a duration such as PT30M, or null", is(cell)))
+}
+
+/// Whether a time to live is too large for seconds, and no likely duration in a finer unit: the largest integer of a type, or a row of nines.
+fn means_forever(number: f64) -> bool {
+    // A float cannot tell sixteen or more nines from the next number.
+    let is_nines = [1e12, 1e13, 1e14, 1e15, 1e16, 1e17].contains(&(number + 1.0));
+    let is_largest = [((1_u64 << 53) - 1) as f64, (i64::MAX / 1_000) as f64].contains(&number);
+    number.is_finite() && (is_nines || is_largest || number >= 1e18)
 }
 
 /// The unit of a number without `--time-unit`: seconds in a column named like `ttl_seconds`. A number in one like `ttl_ms`, `ttlMillis` or
@@ -164,7 +173,9 @@ fn means_never(number: f64) -> bool {
     let is_date = finer.into_iter().find(|time| *time <= UNIX_MILLIS_MAX).is_some_and(|time| time < LIKELY_MILLIS_MAX);
     // These rows of nines would be a moment in 2001.
     let is_nines = [1e12, 1e15, 1e18].contains(&(number + 1.0));
-    number.is_finite() && (is_nines || !is_date)
+    // Such as 20300131120000, also with a fraction of a second.
+    let begins_with_year = [1e10, 1e13, 1e16].into_iter().any(|scale| (1_970.0..2_200.0).contains(&(number / scale)));
+    number.is_finite() && (is_nines || !(is_date || begins_with_year))
 }
 
 /// Refuses an expire time without `--time-unit` whose row would pass for expired only because it is read as seconds.
@@ -280,9 +291,20 @@ mod tests {
             for unit in [None, Some(Unit::Seconds)] {
                 assert_eq!(unix_ms(&text(written), unit), Ok(None), "{written}");
             }
+            assert_eq!(ttl_ms(&text(written), Some(Unit::Seconds)), Ok(None), "{written}");
         }
         assert_eq!(unix_ms(&text("9999999999"), None), Ok(Some(9_999_999_999_000)));
         assert!(unix_ms(&text("1893456000000"), Some(Unit::Seconds)).is_err());
+    }
+
+    #[test]
+    fn a_large_number_that_means_a_real_time_keeps_no_key_for_ever() {
+        for written in ["20300131120000", "20300131120000123", "20300131120000123456"] {
+            assert!(unix_ms(&text(written), None).is_err(), "{written}");
+        }
+        for nanoseconds in ["1000000000000", "86400000000000", "31536000000000000"] {
+            assert!(ttl_ms(&text(nanoseconds), Some(Unit::Seconds)).is_err(), "{nanoseconds}");
+        }
     }
 
     #[test]
