@@ -19,11 +19,10 @@ use strata_e2e::{
             cluster::{Cluster, is_ready},
             install,
             kube::Kube,
-            lab::DNS_CACHE,
         },
         wait,
     },
-    workload::client::{Door, Endpoints, RedisClient},
+    workload::client::{Door, RedisClient},
 };
 
 /// Maximum time for which `Ready` may be wrong.
@@ -32,27 +31,10 @@ const WRONG_MAX: Duration = Duration::from_secs(30);
 /// The pause between two rounds, and the deadline of a probe.
 const ROUND: Duration = Duration::from_secs(2);
 
-/// How the client finds the pods.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Route {
-    Address,
-    Name,
-}
-
-impl Route {
-    fn wrong_max(self) -> Duration {
-        match self {
-            Route::Address => WRONG_MAX,
-            // The operator cannot know what a DNS server has cached.
-            Route::Name => WRONG_MAX + DNS_CACHE,
-        }
-    }
-}
-
 pub struct Watcher {
     kube: Kube,
     /// Since when each cluster has been Ready without serving.
-    wrong_since: BTreeMap<(String, Route), Instant>,
+    wrong_since: BTreeMap<String, Instant>,
     longest: Duration,
     probes: usize,
 }
@@ -69,13 +51,13 @@ impl Watcher {
             let start = Instant::now();
             // Without an API server, nobody can change the condition.
             let wrong = self.find_wrong().await.unwrap_or_default();
-            self.wrong_since.retain(|key, _| wrong.contains_key(key));
-            for ((name, route), why) in wrong {
-                let lasted = self.wrong_since.entry((name.clone(), route)).or_insert(start).elapsed();
-                self.longest = self.longest.max(lasted);
-                if lasted >= route.wrong_max() {
+            self.wrong_since.retain(|name, _| wrong.contains_key(name));
+            for (name, why) in wrong {
+                self.longest = self.longest.max(self.wrong_since.entry(name.clone()).or_insert(start).elapsed());
+                if self.longest >= WRONG_MAX {
                     return Failure::broken(format!(
-                        "KVCluster {name} has been Ready for {lasted:.0?} without serving by {route:?}: {why}"
+                        "KVCluster {name} has been Ready for {:.0?} while it did not serve: {why}",
+                        self.longest
                     ));
                 }
             }
@@ -83,17 +65,13 @@ impl Watcher {
     }
 
     /// The clusters that are Ready and do not serve although an operator runs, each with the client's error.
-    async fn find_wrong(&mut self) -> Result<BTreeMap<(String, Route), String>, Failure> {
+    async fn find_wrong(&mut self) -> Result<BTreeMap<String, String>, Failure> {
         let mut clusters: Vec<KVCluster> = self.kube.list("").await?;
         clusters.retain(|cluster| cluster.status.as_ref().is_some_and(|status| is_ready(status).is_ok()));
-        let targets: Vec<_> = clusters.iter().flat_map(|cluster| [(cluster, Route::Address), (cluster, Route::Name)]).collect();
-        let probes = join_all(targets.iter().map(|&(cluster, route)| probe(&self.kube, cluster, route))).await;
+        let probes = join_all(clusters.iter().map(|cluster| probe(&self.kube, cluster))).await;
         self.probes += probes.iter().flatten().count();
-        let wrong: BTreeMap<_, _> = targets
-            .iter()
-            .zip(probes)
-            .filter_map(|(&(cluster, route), probe)| Some(((cluster.name_any(), route), probe?.err()?)))
-            .collect();
+        let wrong: BTreeMap<_, _> =
+            clusters.iter().zip(probes).filter_map(|(cluster, probe)| Some((cluster.name_any(), probe?.err()?))).collect();
         let runs = |pod: &Pod| {
             pod.status.iter().flat_map(|status| status.conditions.iter().flatten()).any(|one| one.type_ == "Ready" && one.status == "True")
         };
@@ -102,7 +80,7 @@ impl Watcher {
 }
 
 /// Whether any node reaches all shards; none if the client does not get in.
-async fn probe(kube: &Kube, cluster: &KVCluster, route: Route) -> Option<Result<(), String>> {
+async fn probe(kube: &Kube, cluster: &KVCluster) -> Option<Result<(), String>> {
     if cluster.spec.tls.as_ref().is_some_and(|tls| tls.mode != TlsMode::Optional) {
         return None;
     }
@@ -110,15 +88,9 @@ async fn probe(kube: &Kube, cluster: &KVCluster, route: Route) -> Option<Result<
         Some(entry) => kube.find::<Secret>(&entry.name).await.ok()??.data?.remove(&entry.key),
         None => None,
     };
-    let cluster = Cluster::new(kube, &cluster.name_any());
-    // Asking for a pod that has no address yet would make DNS cache its absence for everybody.
-    let plain = cluster.addresses().await.ok()?.into_iter().map(|(pod, address)| match route {
-        Route::Address => format!("{address}:6379"),
-        Route::Name => format!("{}:6379", cluster.host(&pod)),
-    });
-    let endpoints = Arc::new(Endpoints { plain: plain.collect(), cluster: Vec::new() });
+    let endpoints = Arc::new(Cluster::new(kube, &cluster.name_any()).endpoints().await.ok()?);
     if endpoints.plain.is_empty() {
-        return Some(Err("no pod has an address".to_owned()));
+        return Some(Err("it has no pods".to_owned()));
     }
     let ask = async |node: usize| {
         let mut client = RedisClient::new(Door::Plain, endpoints.clone(), node);
@@ -128,8 +100,6 @@ async fn probe(kube: &Kube, cluster: &KVCluster, route: Route) -> Option<Result<
         }
         match client.ask(&redis::cmd("DBSIZE")).await {
             Err(why) if why.contains("NOAUTH") || why.contains("NOPERM") => Ok(None),
-            // A scenario has stopped the lab's DNS server. A name that does not exist gives another error, which counts.
-            Err(why) if why.contains("Temporary failure in name resolution") => Ok(None),
             reply => reply.map(|_| Some(())),
         }
     };
@@ -141,11 +111,10 @@ impl fmt::Display for Watcher {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             out,
-            "Ready without service for at most {:.1} s in {} probes (bar {} s by address, {} s by name)",
+            "Ready without service for at most {:.1} s in {} probes (bar {} s)",
             self.longest.as_secs_f64(),
             self.probes,
-            WRONG_MAX.as_secs(),
-            Route::Name.wrong_max().as_secs()
+            WRONG_MAX.as_secs()
         )
     }
 }

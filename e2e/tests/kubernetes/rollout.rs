@@ -1,13 +1,14 @@
 //! A change that restarts every pod, one at a time, while clients resolve the names of pods through a DNS cache of 30 s.
 
 use crate::world::World;
+use futures_util::future::try_join;
 use redis::cluster::ClusterClient;
 use std::{
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 use strata_crds::KVClusterStatus;
 use strata_e2e::{
@@ -31,6 +32,9 @@ pub const ROLLOUT_DEADLINE: Duration = Duration::from_secs(150);
 /// How long one try of a request may take: longer than a node holds it while it looks for a leader, which is 5 s.
 const REPLY_DEADLINE: Duration = Duration::from_secs(10);
 
+/// Minimum time for which the name of some pod must be out of date. Without a cache, DNS follows a pod within about a second.
+const STALE_MIN: Duration = Duration::from_secs(5);
+
 /// Clients side by side.
 const CLIENTS: usize = 6;
 
@@ -47,19 +51,51 @@ pub async fn a_changed_setting_rolls_through_without_a_failed_request(world: &mu
         Some(update) if update.done == 1 => Ok(()),
         update => Err(format!("{update:?}")),
     };
-    cluster.until(ROLLOUT_DEADLINE, "has begun to roll", has_begun).await?;
-    load.turn_page();
     let has_rolled = |status: &KVClusterStatus| status.update.as_ref().map_or(Ok(()), |update| Err(format!("{update:?}")));
-    cluster.until(ROLLOUT_DEADLINE, "has rolled", has_rolled).await?;
-    cluster.until_whole().await?;
+    let roll = async {
+        cluster.until(ROLLOUT_DEADLINE, "has begun to roll", has_begun).await?;
+        load.turn_page();
+        cluster.until(ROLLOUT_DEADLINE, "has rolled", has_rolled).await?;
+        cluster.until_whole().await
+    };
+    try_join(roll, until_a_name_is_stale(&cluster)).await?;
+    // The last pod has only now got its leaders back.
+    load.until_acknowledged(200).await?;
     let kept = cluster.pods().await?.into_iter().filter(|pod| before.contains(&pod.metadata.uid)).count();
     Failure::unless(kept == 0, || format!("{kept} pods were not made anew"))?;
     clients.finish().await?;
     let done = patient.finish().await?;
     say(format!("clients of the Service: {} requests served, {} attempts repeated", done.served, done.repeated));
     Failure::unless(done.failed.is_empty() && done.served > 0, || format!("requests through the Service failed: {:?}", done.failed))?;
-    world.judge(&cluster, load).await?;
-    world.lab.cache_dns(CachedFor::Pods).await
+    world.lab.cache_dns(CachedFor::Pods).await?;
+    world.judge(&cluster, load).await
+}
+
+/// Shows that this process resolves through the cache: the names of pods lag behind their addresses for [`STALE_MIN`].
+async fn until_a_name_is_stale(cluster: &Cluster) -> Result<(), Failure> {
+    let start = Instant::now();
+    let mut current_at = start;
+    loop {
+        let now = Instant::now();
+        if !has_stale_name(cluster).await? {
+            current_at = Instant::now();
+        } else if now >= current_at + STALE_MIN {
+            return Ok(());
+        }
+        Failure::unless(start.elapsed() < 2 * ROLLOUT_DEADLINE, || "no name was stale: the clients bypass the DNS cache".to_owned())?;
+        wait::pause(Duration::from_millis(500)).await;
+    }
+}
+
+async fn has_stale_name(cluster: &Cluster) -> Result<bool, Failure> {
+    for pod in cluster.pods().await? {
+        let Some((name, address)) = pod.metadata.name.zip(pod.status.and_then(|status| status.pod_ip)) else { continue };
+        let answer = tokio::net::lookup_host(format!("{}:6380", cluster.host(&name))).await;
+        if !answer.is_ok_and(|mut sockets| sockets.any(|socket| socket.ip().to_string() == address)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Clients as users have them: with the retries of their library, which they take for granted.

@@ -1,12 +1,9 @@
 //! One KVCluster: its status, its pods, its services, and clients that reach it by name.
 
-use super::{
-    kube::{Kube, NAMESPACE},
-    lab::DNS_CACHE,
-};
+use super::kube::{Kube, NAMESPACE};
 use crate::{failure::Failure, harness::wait, workload::client::Endpoints};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use strata_crds::{KVCluster, KVClusterStatus, MemberState, MemberStatus};
 
 /// How long a declared cluster may take until it serves. The bar on the time itself is the demo's.
@@ -14,9 +11,6 @@ const READY_DEADLINE: Duration = Duration::from_secs(90);
 
 /// How long a cluster may take to come to rest after a fault, and its pods to come back.
 const REST_DEADLINE: Duration = Duration::from_secs(120);
-
-/// How long the names of pods may take to give their addresses.
-const NAMES_DEADLINE: Duration = DNS_CACHE.saturating_mul(2);
 
 /// A KVCluster, by its name.
 #[derive(Clone)]
@@ -142,35 +136,11 @@ impl Cluster {
         self.kube.delete(&["persistentvolumeclaims", "--selector", &self.labels()]).await
     }
 
-    /// Where clients reach its nodes one by one. Waits until DNS has forgotten earlier pods, so that a new client needs no retries.
+    /// Where clients reach its nodes one by one.
     pub async fn endpoints(&self) -> Result<Endpoints, Failure> {
-        let start = Instant::now();
-        while let Some(seen) = self.find_stale_name().await? {
-            if start.elapsed() >= NAMES_DEADLINE {
-                return Err(Failure::Late { what: "DNS knows every pod".to_owned(), seconds: NAMES_DEADLINE.as_secs(), seen });
-            }
-            wait::pause(Duration::from_millis(250)).await;
-        }
         let hosts: Vec<String> = self.pod_names().await?.iter().map(|pod| self.host(pod)).collect();
         let at = |port: u16| hosts.iter().map(|host| format!("{host}:{port}")).collect();
         Ok(Endpoints { plain: at(6379), cluster: at(6380) })
-    }
-
-    /// The name and IP address of each pod that has one.
-    pub async fn addresses(&self) -> Result<Vec<(String, String)>, Failure> {
-        Ok(self.pods().await?.into_iter().filter_map(|pod| pod.metadata.name.zip(pod.status?.pod_ip)).collect())
-    }
-
-    /// Describes a pod whose name does not give its address.
-    async fn find_stale_name(&self) -> Result<Option<String>, Failure> {
-        for (pod, address) in self.addresses().await? {
-            let answer = tokio::net::lookup_host(format!("{}:6379", self.host(&pod))).await;
-            let found: Vec<String> = answer.into_iter().flatten().map(|socket| socket.ip().to_string()).collect();
-            if !found.contains(&address) {
-                return Ok(Some(format!("{pod} is at {address}, and its name gives {found:?}")));
-            }
-        }
-        Ok(None)
     }
 
     /// Where clients reach whichever node is ready.

@@ -17,9 +17,6 @@ const UP_DEADLINE: Duration = Duration::from_secs(240);
 /// How long any other verb may take.
 const VERB_DEADLINE: Duration = Duration::from_secs(120);
 
-/// How long the lab's DNS server repeats an answer, including that a name does not exist.
-pub const DNS_CACHE: Duration = Duration::from_secs(30);
-
 /// What the lab says when this machine cannot run it.
 const CANNOT_RUN: i32 = 3;
 

@@ -8,7 +8,7 @@ use super::{
 /// The part of a [`manifest`] that spares scenarios the wait for DNS caches. Their clients bypass the lab's cache.
 pub const NO_DNS_DELAY: &str = "  balance:\n    leaders:\n      dnsDelay: 1ms\n";
 
-/// A cluster of three nodes in three zones; `more` is added to its spec.
+/// A cluster of three nodes in three zones; `more` is added to its spec, which already has the key `balance`.
 pub fn manifest(name: &str, more: &str) -> String {
     format!(
         "apiVersion: strata.dev/v1alpha1\nkind: KVCluster\nmetadata:\n  name: {name}\nspec:\n  version: {VERSION:?}\n  nodes: 3\n  \

@@ -126,10 +126,10 @@ fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
     seen.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The reports of those pods that answer. It asks by address, since DNS may hide a new pod during its first moves.
+/// The reports of those pods that answer.
 async fn reports(cluster: &Cluster, client: &NodeClient) -> Vec<Report> {
-    let pods = cluster.addresses().await.unwrap_or_default();
-    let asked = pods.iter().map(|(_, address)| async move { client.report(address).await.ok() });
+    let pods = cluster.pod_names().await.unwrap_or_default();
+    let asked = pods.iter().map(|pod| async move { client.report(&cluster.host(pod)).await.ok() });
     join_all(asked).await.into_iter().flatten().collect()
 }
 

@@ -334,8 +334,6 @@ impl Stage for KubernetesStage {
             if latest_millis > ended_millis { Ok(()) } else { Err(lag()) }
         };
         let status = self.cluster.until(WHOLE_DEADLINE, "is whole after all troubles", is_new).await?;
-        // The checks that follow find the pods by name.
-        self.endpoints = self.cluster.endpoints().await?;
         self.note_promise(&status);
         self.judge_stores(&status)
     }
