@@ -6,6 +6,7 @@ use crate::{
     harness::kubernetes::{
         cluster::Cluster,
         lab::{ACCESS_KEY, SECRET_KEY},
+        manifest::NO_DNS_DELAY,
     },
     place::repository,
 };
@@ -27,6 +28,8 @@ fn sharing_machines(manifest: &str) -> Result<String, Failure> {
 /// Applies the object store and the cluster, and waits until it is Ready; gives the cluster's manifest.
 pub async fn first(cluster: &Cluster, endpoint: &str, wish: &Wish) -> Done<String> {
     let mut manifest = sharing_machines(&example("cluster.yaml")?)?;
+    // With the default delay, values would turn cold during the rollout that adds tiering, before the volumes are first measured.
+    manifest = with(&manifest, "\n  storage:\n", &format!("\n{NO_DNS_DELAY}  storage:\n"))?;
     if wish.has_archive {
         let store = with(&example("object-store.yaml")?, "https://s3.example.com", endpoint)?;
         let store = with(&store, "accessKeyID: replace-me", &format!("accessKeyID: {ACCESS_KEY}"))?;
