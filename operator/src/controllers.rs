@@ -57,11 +57,11 @@ pub async fn run(context: Arc<Context>) {
         restores.triggers(&queue, move |restore| affected_by(restore, &known)).run(caches).boxed(),
         parts::<StatefulSet>(&context).triggers(&queue, its_cluster).run(caches).boxed(),
         parts::<Pod>(&context).triggers(&queue, its_cluster).run(caches).boxed(),
-        parts::<PersistentVolumeClaim>(&context).run(caches).boxed(),
         parts::<Deployment>(&context).run(caches).boxed(),
         parts::<Service>(&context).run(caches).boxed(),
         parts::<ConfigMap>(&context).run(caches).boxed(),
-        // One that a user has prepared has no label.
+        // Those that a user has prepared have no label.
+        Watch::<PersistentVolumeClaim>::new(context.sources.api()).run(caches).boxed(),
         Watch::<ServiceAccount>::new(context.sources.api()).run(caches).boxed(),
         parts::<PodDisruptionBudget>(&context).run(caches).boxed(),
         parts::<NetworkPolicy>(&context).run(caches).boxed(),

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+/// The most nodes that `spec.nodes` allows. A volume claim with a higher number was never a node's.
+pub const NODES_MAX: i32 = 256;
+
 /// How often a schedule of backups is looked at, and so how late a backup may begin.
 pub const SCHEDULE_PASS: Duration = Duration::from_secs(15);
 

@@ -49,8 +49,10 @@ pub struct Observation {
     pub source_ranges: BTreeMap<String, Vec<String>>,
     /// The StatefulSets that exist, by name.
     pub sets: BTreeMap<String, SetFact>,
-    /// The volume claims with the cluster's label, by name. A pod may also run on one that a user has prepared without it.
+    /// The volume claims with the cluster's label, by name.
     pub claims: BTreeMap<String, ClaimFact>,
+    /// The requested sizes of the claims that lack the label and may hold data, by the pod that would mount them. They are never written.
+    pub prepared_volumes: BTreeMap<String, Size>,
     /// What orders follow from; none where nothing was persisted for this KVCluster. The error says why it cannot be read.
     pub state: Result<Option<OperatorState>, String>,
     /// What the cluster's Secrets say.
@@ -263,6 +265,7 @@ impl Observation {
             applied: BTreeMap::new(),
             foreign: BTreeSet::new(),
             has_prepared_account: false,
+            prepared_volumes: BTreeMap::new(),
             astray_services: Vec::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),

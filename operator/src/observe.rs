@@ -102,7 +102,9 @@ async fn read_workloads(reader: Reader<'_>, seen: &mut Observation, applied: &mu
     let pods = reader.list_labelled(&names, |pod: &Pod| names::is_pod(cluster, &pod.name_any())).await?;
     // After the pods: a claim is bound before its pod is placed, so that one without a volume now never had one.
     let is_of_pod = |claim: &PersistentVolumeClaim| places::pod_of(&claim.name_any()).is_some_and(|pod| names::is_pod(cluster, pod));
-    let claims = reader.list_labelled(&names, is_of_pod).await?;
+    let named: Vec<PersistentVolumeClaim> = reader.list(is_of_pod).await?;
+    let (claims, prepared): (Vec<_>, Vec<_>) = named.into_iter().partition(|claim| ownership::is_labelled(&names, &claim.metadata));
+    seen.prepared_volumes = prepared.iter().filter_map(workloads::prepared_volume).collect();
     applied.note(&sets);
     applied.note(&pods);
     applied.note(&claims);

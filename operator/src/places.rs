@@ -9,8 +9,12 @@
 //!
 //! A pod belongs to the cluster as long as its volume may hold what a shard counts on, whatever is declared, and whoever deleted the claim. So a cluster that is
 //! applied again with fewer nodes finds all of its volumes first, and is drained then.
+//!
+//! A claim that a user has prepared outlives its pod. So it starts a pod only until the KVCluster has an incarnation, and a pod that has left stays away.
 
 use crate::{
+    life::Life,
+    limits::NODES_MAX,
     names::{self, Names},
     observation::Observation,
     tables,
@@ -20,6 +24,7 @@ use strata_base::{
     SLOT_COUNT, ShardId, StoreId, TableId,
     planted::{Mistake, planted},
 };
+use strata_crds::Size;
 use strata_node_api::{Report, ShardRole, Table};
 
 /// A pod that a cluster has, or is to have.
@@ -50,6 +55,11 @@ pub fn claim_of(pod: &str) -> String {
 /// The pod of a volume claim.
 pub fn pod_of(claim: &str) -> Option<&str> {
     claim.strip_prefix("data-")
+}
+
+/// The size of the volume that a user has prepared for a pod, unless it turned out to be somebody else's.
+pub(crate) fn prepared_size<'a>(seen: &'a Observation, pod: &str) -> Option<&'a Size> {
+    seen.prepared_volumes.get(pod).filter(|_| !seen.foreign.contains(&("PersistentVolumeClaim".to_owned(), claim_of(pod))))
 }
 
 /// The stores that shards count on, as every replica that reports knows its members. None where not every shard has a leader that reports: another member may
@@ -118,12 +128,12 @@ fn claimed(seen: &Observation, needed: &Needed, first: &str) -> i32 {
     let ordinal = |name: &String| name.strip_prefix(&prefix)?.parse::<i32>().ok();
     let claims = seen.claims.iter().filter_map(|(name, claim)| Some((ordinal(name)?, claim)));
     let staying = claims.filter(|(ordinal, claim)| !claim.is_going || !needed.spares(seen, &format!("{set}{ordinal}")));
-    // A claim that a user has prepared is not seen and never deleted, so only its store tells whether the pod may go.
-    let size = set.strip_suffix('-').and_then(|set| seen.sets.get(set)?.nodes).unwrap_or(0);
-    let prepared = seen.stores().into_keys().filter_map(|pod| {
-        let claim = claim_of(&pod);
-        let ordinal = ordinal(&claim).filter(|ordinal| *ordinal < size || seen.pods.contains_key(&pod))?;
-        (!seen.claims.contains_key(&claim) && !needed.spares(seen, &pod)).then_some(ordinal)
+    let is_new = Life::last_known(seen).is_none();
+    let prepared = seen.prepared_volumes.keys().filter_map(|pod| {
+        // A copy may be named after a date.
+        let ordinal = ordinal(&claim_of(pod)).filter(|ordinal| *ordinal < NODES_MAX && *pod == format!("{set}{ordinal}"))?;
+        let is_present = seen.pods.contains_key(pod) || seen.last_member(pod).is_some();
+        (is_new || (is_present && !needed.spares(seen, pod))).then_some(ordinal)
     });
     staying.map(|(ordinal, _)| ordinal).chain(prepared).max().map_or(0, |last| last.saturating_add(1))
 }

@@ -3,7 +3,7 @@
 use crate::{
     life::{Life, ours},
     observation::Observation,
-    places::{Place, claim_of, places},
+    places::{Place, claim_of, places, prepared_size},
     resources,
     state::PersistedPlan,
     tables,
@@ -95,7 +95,9 @@ fn reporting(seen: &Observation, report: &Report, place: &Place) -> NodeView {
 
 /// Whether a pod may have a store that nobody reports: one that never started has no volume, and so has none.
 fn may_have_store(seen: &Observation, place: &Place) -> bool {
-    seen.stores().contains_key(&place.pod) || seen.claims.get(&claim_of(&place.pod)).is_some_and(|claim| claim.has_volume)
+    seen.stores().contains_key(&place.pod)
+        || seen.claims.get(&claim_of(&place.pod)).is_some_and(|claim| claim.has_volume)
+        || prepared_size(seen, &place.pod).is_some()
 }
 
 /// A store that some shard names as a member and no pod reports: lost, if every pod that may have one is known to have another.

@@ -89,11 +89,12 @@ pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
          or use another name for the KVCluster",
         shown.join(", ")
     );
-    if seen.foreign.iter().any(|(kind, _)| kind == CLAIM) {
+    if let Some((_, claim)) = seen.foreign.iter().find(|(kind, _)| kind == CLAIM) {
+        let Names { cluster, namespace } = Names::of(&seen.cluster);
         message += &format!(
-            "; to hand a volume claim to the cluster, label it {}={}",
-            crate::names::LABEL_CLUSTER,
-            Names::of(&seen.cluster).cluster
+            "; to hand a volume claim to the cluster, which may then delete it, run: \
+             kubectl label --namespace {namespace} --overwrite pvc {claim} {}={cluster}",
+            crate::names::LABEL_CLUSTER
         );
     }
     status::problem(seen, status, ErrorClass::NameConflict, message, true);

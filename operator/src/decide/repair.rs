@@ -59,7 +59,7 @@ fn tell(seen: &Observation, status: &mut KVClusterStatus, class: ErrorClass, fin
 /// Deletes a pod and its claim, so that the StatefulSet makes both anew. A claim that a user has prepared stays.
 fn replace_volume(seen: &Observation, pod: &str, decision: &mut Decision) {
     let (claim, pod) = (places::claim_of(pod), pod.to_owned());
-    if !seen.claims.contains_key(&claim) && seen.pods.get(&pod).is_some_and(|fact| !fact.machine.is_empty()) {
+    if places::prepared_size(seen, &pod).is_some() {
         let label = format!("{LABEL_CLUSTER}={}", Names::of(&seen.cluster).cluster);
         decision
             .status

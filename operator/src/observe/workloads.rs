@@ -3,7 +3,7 @@
 use crate::{
     names::{self, LABEL_ZONE},
     observation::{ClaimFact, PodFact, SetFact},
-    ownership,
+    ownership, places,
 };
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
@@ -65,18 +65,26 @@ fn class(claim: &PersistentVolumeClaim) -> Option<String> {
     claim.spec.as_ref()?.storage_class_name.clone()
 }
 
+fn has_source(claim: &PersistentVolumeClaim) -> bool {
+    claim.spec.as_ref().is_some_and(|spec| spec.data_source.is_some() || spec.data_source_ref.is_some() || spec.selector.is_some())
+}
+
+/// The pod and the size of a claim that may hold data. One that is made from a snapshot may stay unbound until its pod exists.
+pub(super) fn prepared_volume(claim: &PersistentVolumeClaim) -> Option<(String, Size)> {
+    let (pod, fact) = (places::pod_of(claim.metadata.name.as_deref()?)?, claim_fact(claim));
+    (fact.has_volume || has_source(claim)).then(|| (pod.to_owned(), fact.requested))
+}
+
 /// The facts of a volume claim.
 pub fn claim_fact(claim: &PersistentVolumeClaim) -> ClaimFact {
     let status = claim.status.clone().unwrap_or_default();
     // Those of an expansion; all have a message but the one that merely says that it goes on.
     let says = status.conditions.unwrap_or_default().into_iter().filter(|condition| condition.status == "True");
-    let has_source =
-        claim.spec.as_ref().is_some_and(|spec| spec.data_source.is_some() || spec.data_source_ref.is_some() || spec.selector.is_some());
     ClaimFact {
         requested: requested(claim).unwrap_or(Size(String::new())),
         capacity: status.capacity.and_then(|capacity| Some(Size(capacity.get("storage")?.0.clone()))),
         class: class(claim),
-        is_prepared: has_source || ownership::is_from_template(&claim.metadata) == Some(false),
+        is_prepared: has_source(claim) || ownership::is_from_template(&claim.metadata) == Some(false),
         has_volume: claim.spec.as_ref().is_some_and(|spec| spec.volume_name.is_some()),
         is_going: claim.metadata.deletion_timestamp.is_some(),
         created: claim.metadata.creation_timestamp.as_ref().map(|time| time.0),
@@ -219,6 +227,15 @@ mod tests {
         ];
         for (pod, claim, why) in cases {
             assert!(!lacks_volume(&pod, &[claim]), "{why}");
+        }
+    }
+
+    #[test]
+    fn a_prepared_claim_counts_if_it_may_hold_data() {
+        let snapshot = json!({"dataSource": {"kind": "VolumeSnapshot", "name": "monday"}});
+        for (spec, counts) in [(json!({}), false), (json!({"volumeName": "disk"}), true), (snapshot, true)] {
+            let claim = serde_json::from_value(json!({"metadata": {"name": "data-orders-0"}, "spec": spec})).expect("a claim");
+            assert_eq!(prepared_volume(&claim).map(|(pod, _)| pod).as_deref(), counts.then_some("orders-0"), "{spec}");
         }
     }
 

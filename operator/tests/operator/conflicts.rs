@@ -2,12 +2,17 @@
 
 use crate::{decide::seen_after, jobs::serving};
 use kube::ResourceExt;
-use strata_crds::{ClusterPhase, ErrorClass};
+use strata_base::Epoch;
+use strata_crds::{ClusterPhase, ErrorClass, Size};
 use strata_operator::{
     decide::{decide, question, unclaimed},
     decision::Act,
+    life::Life,
     observation::Observation,
+    places::sizes,
+    view::view,
 };
+use strata_planner::NodeState;
 
 fn key(kind: &str, name: &str) -> (String, String) {
     (kind.to_owned(), name.to_owned())
@@ -53,7 +58,11 @@ fn a_running_cluster_is_looked_after_and_does_not_grow_onto_a_foreign_claim() {
     assert!(applied(&seen).iter().all(|(kind, _)| kind == "PodDisruptionBudget"), "{:?}", applied(&seen));
     assert!(decision.acts.iter().any(|act| matches!(act, Act::Order { .. })));
     assert_eq!(decision.status.problems[0].class, ErrorClass::NameConflict);
-    assert!(decision.status.problems[0].message.ends_with("label it strata.dev/cluster=orders"));
+    assert!(
+        decision.status.problems[0]
+            .message
+            .ends_with("kubectl label --namespace shop --overwrite pvc data-orders-a-1 strata.dev/cluster=orders")
+    );
     assert_ne!(decision.status.phase, ClusterPhase::Refused);
 }
 
@@ -83,11 +92,64 @@ fn a_prepared_service_account_is_used_and_not_written() {
     assert!(applied(&seen).contains(&key("StatefulSet", "orders-a")));
 }
 
+/// The same cluster on unlabelled claims: one for each of its three nodes, and one for `orders-a-1`.
+fn on_prepared_claims(mut seen: Observation) -> Observation {
+    seen.claims.clear();
+    let pods = ["orders-a-0", "orders-a-1", "orders-b-0", "orders-c-0"];
+    seen.prepared_volumes = pods.map(|pod| (pod.to_owned(), Size("2Gi".to_owned()))).into();
+    seen
+}
+
+#[test]
+fn a_new_cluster_looks_at_every_prepared_volume() {
+    let mut seen = on_prepared_claims(seen_after(""));
+    seen.prepared_volumes.extend(["orders-a-2026", "orders-a-07"].map(|copy| (copy.to_owned(), Size("2Gi".to_owned()))));
+    assert_eq!(sizes(&seen)["orders-a"], 2);
+    assert!(unclaimed(&seen).contains(&key("PersistentVolumeClaim", "data-orders-a-1")), "it may be somebody else's");
+}
+
+#[test]
+fn a_pod_on_a_spare_prepared_volume_leaves_for_good() {
+    let mut seen = on_prepared_claims(serving());
+    let members = &mut seen.cluster.status.as_mut().expect("it has one").members;
+    members.push(strata_crds::MemberStatus { pod: "orders-a-1".to_owned(), store: None, ..members[0].clone() });
+    let while_silent = |seen: &Observation| sizes(&Observation { reports: [].into(), ..seen.clone() })["orders-a"];
+    assert_eq!((while_silent(&seen), sizes(&seen)["orders-a"]), (2, 1));
+    seen.cluster.status = Some(decide(&seen).status);
+    assert_eq!(while_silent(&seen), 1);
+    seen.state = Ok(None);
+    assert_eq!(while_silent(&seen), 1);
+}
+
+#[test]
+fn a_slow_pod_on_a_prepared_volume_is_not_lost() {
+    let mut seen = on_prepared_claims(serving());
+    seen.cluster.status = None;
+    let store = seen.reports.remove("orders-c-0").expect("it reports").store;
+    let life = Life::last_known(&seen).expect("it has begun");
+    let is_lost = |seen: &Observation| view(seen, &life, Epoch(1), Vec::new()).nodes[&store].state == NodeState::Lost;
+    assert!(!is_lost(&seen));
+    seen.prepared_volumes.remove("orders-c-0");
+    assert!(is_lost(&seen));
+}
+
+/// `status.volumeSize` makes the API server refuse another class.
+#[test]
+fn prepared_volumes_have_a_size_in_the_status_and_do_not_grow() {
+    let mut seen = on_prepared_claims(serving());
+    for (declared, expected) in [("1Gi", "1Gi"), ("4Gi", "2Gi")] {
+        seen.cluster.spec.storage.size = Size(declared.to_owned());
+        let decision = decide(&seen);
+        assert_eq!(decision.status.volume_size, Some(Size(expected.to_owned())));
+        assert!(!decision.acts.iter().any(|act| matches!(act, Act::Grow { .. } | Act::Release { .. })));
+    }
+    seen.foreign = ["a", "b", "c"].map(|zone| key("PersistentVolumeClaim", &format!("data-orders-{zone}-0"))).into();
+    assert_eq!(decide(&seen).status.volume_size, None);
+}
+
 #[test]
 fn a_pod_on_a_prepared_claim_stays_until_its_replicas_have_moved() {
-    let mut seen = serving();
-    // The operator does not see claims without the cluster's label.
-    seen.claims.clear();
+    let mut seen = on_prepared_claims(serving());
     seen.cluster.spec.nodes = 2;
     let stays = |seen: &Observation| strata_operator::places::places(seen).iter().any(|place| place.pod == "orders-c-0");
     assert!(stays(&seen));

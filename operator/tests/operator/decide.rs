@@ -78,7 +78,7 @@ use strata_operator::{
     bucket::Inquiry,
     decide::{decide, question, reject},
     decision::{Act, Decision},
-    observation::{Defaults, Observation, PodFact, RestoreFact, SecretsFact, StoreFact},
+    observation::{Defaults, Observation, PodFact, RestoreFact, StoreFact},
     state::{OperatorState, PersistedPlan},
 };
 
@@ -134,34 +134,12 @@ impl World {
         )
         .expect("the fixture is a KVCluster");
         let seen = Observation {
-            now: "2026-01-01T00:00:00Z".parse().expect("the fixture is a time"),
-            cluster,
             identity: "operator/1".to_owned(),
             lease_transitions: 1,
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
-            applied: BTreeMap::new(),
-            foreign: BTreeSet::new(),
-            has_prepared_account: false,
-            astray_services: Vec::new(),
-            source_ranges: BTreeMap::new(),
-            sets: BTreeMap::new(),
-            claims: BTreeMap::new(),
-            state: Ok(None),
-            secrets: SecretsFact::default(),
-            pods: BTreeMap::new(),
-            reports: BTreeMap::new(),
-            unreached: BTreeMap::new(),
-            forbids_default_requests: false,
             namespace_uid: "namespace-uid".to_owned(),
             living: BTreeSet::from(["the-uid".to_owned()]),
-            stores: BTreeMap::new(),
-            restore: None,
-            backups: Vec::new(),
-            restores: Vec::new(),
-            loads: Vec::new(),
-            access: Default::default(),
-            table_passwords: BTreeMap::new(),
-            answers: BTreeMap::new(),
+            ..Observation::of(cluster, "2026-01-01T00:00:00Z".parse().expect("the fixture is a time"))
         };
         World {
             seen,

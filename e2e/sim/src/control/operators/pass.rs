@@ -150,6 +150,7 @@ impl Process {
             applied: pass.applied.clone(),
             foreign: Default::default(),
             has_prepared_account: false,
+            prepared_volumes: BTreeMap::new(),
             astray_services: Vec::new(),
             source_ranges: BTreeMap::new(),
             sets: BTreeMap::new(),
