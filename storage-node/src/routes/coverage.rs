@@ -209,7 +209,7 @@ impl Leaders {
     /// Begins this node's part of a round that must cover each slot exactly once. None if it must be refused.
     pub fn begin_exact(&self, client: &mut Client, now_micros: u64) -> Option<Round> {
         let origin = self.origin_of(client);
-        if self.awaits_reload(&origin, now_micros) || (client.keeps_map_when_refused() && self.awaits_refresh(&origin, now_micros)) {
+        if self.awaits_reload(&origin, now_micros) || (client.sees_node_roles() && self.awaits_refresh(&origin, now_micros)) {
             return None;
         }
         let mut map_micros = origin.warned_micros(client, now_micros);

@@ -172,6 +172,33 @@ fn all_keys_are_covered_when_the_only_primary_changes() -> Result<(), Failure> {
 }
 
 #[test]
+fn the_masters_of_an_old_cluster_nodes_cover_all_keys() -> Result<(), Failure> {
+    play("the_masters_of_an_old_cluster_nodes_cover_all_keys", Options::three_nodes(1), async |scene| {
+        let cluster = &mut scene.cluster;
+        fill(cluster).await?;
+        let leader = cluster.until_whole().await?.busiest();
+        let map = Connection::open(cluster.ports(leader).cluster).await?.call("CLUSTER NODES").await?.to_string().replace("myself,", "");
+        let all: BTreeSet<u16> = cluster.indexes().map(|node| cluster.ports(node).cluster).collect();
+        let masters: BTreeSet<u16> = all.iter().copied().filter(|port| map.contains(&format!("@{port} master "))).collect();
+        cluster.transfer_leader(cluster.shards()[0]).await?;
+        // The former leader forgets which map it gave out.
+        cluster.kill(leader);
+        cluster.restart(leader).await?;
+        cluster.until_whole().await?;
+
+        let count = async |ports: &BTreeSet<u16>| {
+            let sizes = Primaries::connect(ports).await?.ask("DBSIZE").await?;
+            Ok::<_, Failure>(sizes.iter().filter_map(|size| size.to_string().parse::<usize>().ok()).sum::<usize>())
+        };
+        let size = wait::until(DEADLINE, "DBSIZE answers", async || count(&masters).await.map_err(|error| error.to_string())).await?;
+        assert_eq!(size, KEYS, "a library keeps its map");
+        Connection::open(cluster.ports(leader).cluster).await?.call("CLUSTER NODES").await?;
+        assert_eq!(count(&all).await?, KEYS, "a script with a new map is served at once");
+        Ok(())
+    })
+}
+
+#[test]
 fn a_new_primary_costs_a_client_one_refusal_at_most() -> Result<(), Failure> {
     play("a_new_primary_costs_a_client_one_refusal_at_most", Options { nodes: 4, ..Options::three_nodes(16) }, async |scene| {
         let cluster = &mut scene.cluster;

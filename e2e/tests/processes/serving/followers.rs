@@ -48,11 +48,17 @@ pub async fn expect_followers_served(cluster: &ProcessCluster, client: &str) -> 
     Failure::unless(by_followers > READS / 2, || format!("node {leader} leads, and the nodes answered {hits:?} reads of {client}"))
 }
 
-/// Waits until the line of `node` in the CLUSTER NODES of `asked` has these flags and this master.
+async fn nodes_for_lettuce(port: u16) -> Result<String, Failure> {
+    let mut client = Connection::open(port).await?;
+    client.expect("CLIENT SETINFO lib-name Lettuce", "OK").await?;
+    Ok(client.call("CLUSTER NODES").await?.to_string())
+}
+
+/// Waits until the line of `node` in the CLUSTER NODES that `asked` gives to Lettuce has these flags and this master.
 async fn until_listed(cluster: &ProcessCluster, asked: usize, node: usize, role: &str) -> Result<(), Failure> {
     let wanted = format!("@{} {role} ", cluster.ports(node).cluster);
     wait::until(DEADLINE, &format!("CLUSTER NODES has {wanted}"), async || {
-        let nodes = ask(cluster.ports(asked).cluster, "CLUSTER NODES").await.map_err(|failure| failure.to_string())?;
+        let nodes = nodes_for_lettuce(cluster.ports(asked).cluster).await.map_err(|failure| failure.to_string())?;
         if nodes.contains(&wanted) { Ok(()) } else { Err(nodes) }
     })
     .await
@@ -77,6 +83,7 @@ fn cluster_clients_find_the_followers_that_are_up() -> Result<(), Failure> {
         let (leader_id, follower_id) = (ask(port, "CLUSTER MYID").await?, ask(cluster.ports(follower).cluster, "CLUSTER MYID").await?);
         cluster.kill(follower);
         until_listed(cluster, leader, follower, &format!("slave,fail {leader_id}")).await?;
+        assert_eq!(ask(port, "CLUSTER NODES").await?.matches("master - ").count(), 3, "other clients must go on asking every node");
         assert!(!ask(port, "CLUSTER SLOTS").await?.contains(&follower_id));
         assert_eq!(ask(port, "CLUSTER SHARDS").await?.matches("health fail").count(), 1);
         cluster.restart(follower).await?;

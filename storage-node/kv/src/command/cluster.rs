@@ -4,6 +4,7 @@
 //! that leads something never is, since clients keep one role per address.
 //!
 //! A silent node is flagged `fail` once its slots have passed to others. Clients drop such nodes, so an earlier flag would make them skip its keys.
+//! CLUSTER NODES shows replicas and that flag only to some clients: see [`session::sees_node_roles`].
 
 use super::{Keys, Run, Spec};
 use crate::{
@@ -99,7 +100,7 @@ pub static NODES: Spec = Spec {
     arity: 2,
     flags: &["stale"],
     keys: Keys::NONE,
-    run: Run::Connection(|_, _, node| Ok(nodes(&node.cluster()))),
+    run: Run::Connection(|_, session, node| Ok(nodes(&node.cluster(), session::sees_node_roles(&session.library_name)))),
     group: "cluster",
     since: "3.0.0",
     summary: "Lists the nodes, as lines.",
@@ -222,12 +223,12 @@ fn info(view: &ClusterView) -> Reply {
     Reply::Verbatim("txt", Bytes::from(format!("cluster_state:{state}\r\n{text}total_cluster_links_buffer_limit_exceeded:0\r\n")))
 }
 
-fn nodes(view: &ClusterView) -> Reply {
+fn nodes(view: &ClusterView, shows_roles: bool) -> Reply {
     let mut text = String::new();
     for (index, node) in view.nodes.iter().enumerate() {
         let me = if node.is_me { "myself," } else { "" };
-        let (role, master) = view.master_of(index).map_or(("master", "-"), |master| ("slave", master.id.as_str()));
-        let fail = if !node.is_up() && view.leads_nothing(index) { ",fail" } else { "" };
+        let (role, master) = view.master_of(index).filter(|_| shows_roles).map_or(("master", "-"), |master| ("slave", master.id.as_str()));
+        let fail = if shows_roles && !node.is_up() && view.leads_nothing(index) { ",fail" } else { "" };
         let link = if node.is_up() { "connected" } else { "disconnected" };
         let ClusterNode { id, host, port, .. } = node;
         write!(text, "{id} {host}:{port}@{port} {me}{role}{fail} {master} 0 0 {} {link}", view.epoch).expect("a string takes every write");

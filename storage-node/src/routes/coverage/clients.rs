@@ -44,8 +44,8 @@ impl Client {
         self.library.starts_with(b"go-redis")
     }
 
-    pub(super) fn keeps_map_when_refused(&self) -> bool {
-        self.library.starts_with(b"Lettuce")
+    pub(super) fn sees_node_roles(&self) -> bool {
+        strata_kv::session::sees_node_roles(&self.library)
     }
 
     pub(super) fn origin(&self) -> Vec<u8> {
@@ -58,7 +58,7 @@ impl Client {
 pub enum Told {
     /// The map of CLUSTER SLOTS or CLUSTER SHARDS.
     Primaries = 0,
-    /// The map of CLUSTER NODES, which lists every node. A script may ask them all, and a library only the healthy masters.
+    /// The map of CLUSTER NODES, which lists every node. A script may ask them all, and a library may skip those without slots.
     AllNodes = 1,
     /// A refusal.
     ToReload = 2,
