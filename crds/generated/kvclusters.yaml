@@ -216,15 +216,25 @@ spec:
               balance:
                 default:
                   leaders:
+                    dnsDelay: 35s
                     tolerance: 1
                   rate: 100Mi
                 description: Settings for balancing shard leaders over the nodes, and the rate limit for copying replicas.
                 properties:
                   leaders:
                     default:
+                      dnsDelay: 35s
                       tolerance: 1
                     description: Settings for spreading shard leaders evenly over the nodes. Leaders do more work than followers.
                     properties:
+                      dnsDelay:
+                        default: 35s
+                        description: 'Time after the start of a node during which clients may still resolve its name to an old address. Until then, the operator moves no leaders to it, and a rollout or drain does not go on to the next pod. Set it above the time for which your DNS servers and clients cache an answer. A change applies without a restart. Default: 35s.'
+                        maxLength: 20
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'spec.balance.leaders.dnsDelay is not a duration: write a whole number above zero with ms, s, m or h, such as 60s'
+                          rule: self.matches('^[1-9][0-9]*(ms|s|m|h)$')
                       tolerance:
                         default: 1
                         description: 'Number of leaders that a node may have above or below its even share. If the difference is larger, the operator moves leaders between nodes. Default: 1.'
@@ -381,6 +391,14 @@ spec:
                     x-kubernetes-validations:
                     - message: 'spec.limits.blockCache is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                  compactionRate:
+                    description: 'Maximum number of bytes per second that RocksDB''s flushes and compactions write on each node, such as `80Mi`. Keep it below the throughput of the volume, so that the Raft log does not wait for them. Default: 128Mi for every four CPUs, at least 256Mi.'
+                    maxLength: 20
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'spec.limits.compactionRate is not a rate of 1M or more: write a whole number above zero with M, Mi, G or Gi, such as 100Mi'
+                      rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|M|G|T)$')
                   connections:
                     default: 10000
                     description: 'Maximum number of client connections per node, counting ports 6379 and 6380 together. Default: 10000.'
@@ -2924,42 +2942,42 @@ spec:
                     description: Maximum CPU and memory of each pod. A node that exceeds its memory limit is killed. The memory limit must be at least 64Mi larger than the sum of `spec.limits.blockCache` and `spec.limits.writeBuffer`.
                     properties:
                       cpu:
-                        description: 'CPU cores, such as `2` or `500m`. Default: not set.'
+                        description: 'CPU cores, such as `2`, `500m` or `"0.5"`; a fraction needs the quotes. Default: not set.'
                         maxLength: 20
                         nullable: true
-                        type: string
+                        x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - message: 'cpu is not a quantity: write a number with or without a unit, such as 2, 500m or 8Gi'
-                          rule: isQuantity(self)
+                          rule: type(self) == int || isQuantity(self)
                       memory:
                         description: 'Memory, such as `8Gi`. Default: not set.'
                         maxLength: 20
                         nullable: true
-                        type: string
+                        x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - message: 'memory is not a quantity: write a number with or without a unit, such as 2, 500m or 8Gi'
-                          rule: isQuantity(self)
+                          rule: type(self) == int || isQuantity(self)
                     type: object
                   requests:
                     default: {}
                     description: CPU and memory that Kubernetes reserves for each pod.
                     properties:
                       cpu:
-                        description: 'CPU cores, such as `2` or `500m`. Default: not set.'
+                        description: 'CPU cores, such as `2`, `500m` or `"0.5"`; a fraction needs the quotes. Default: not set.'
                         maxLength: 20
                         nullable: true
-                        type: string
+                        x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - message: 'cpu is not a quantity: write a number with or without a unit, such as 2, 500m or 8Gi'
-                          rule: isQuantity(self)
+                          rule: type(self) == int || isQuantity(self)
                       memory:
                         description: 'Memory, such as `8Gi`. Default: not set.'
                         maxLength: 20
                         nullable: true
-                        type: string
+                        x-kubernetes-int-or-string: true
                         x-kubernetes-validations:
                         - message: 'memory is not a quantity: write a number with or without a unit, such as 2, 500m or 8Gi'
-                          rule: isQuantity(self)
+                          rule: type(self) == int || isQuantity(self)
                     type: object
                 type: object
               role:
@@ -3088,7 +3106,7 @@ spec:
                 description: Volume of each storage node.
                 properties:
                   className:
-                    description: 'StorageClass of the volumes. Default: the default class of the Kubernetes cluster. Immutable.'
+                    description: 'StorageClass of the volumes. Default: the default class of the Kubernetes cluster. You can add or correct it until the first volume is bound, but not remove it.'
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -3103,10 +3121,6 @@ spec:
                 required:
                 - size
                 type: object
-                x-kubernetes-validations:
-                - fieldPath: .className
-                  message: 'spec.storage.className cannot be changed: volumes keep their class; create a new cluster and restore into it'
-                  rule: has(self.className) == has(oldSelf.className) && (!has(self.className) || self.className == oldSelf.className)
               tables:
                 default: []
                 description: 'Additional tables. A table is a separate keyspace with its own shards. The table `default` always exists, and is configured by `spec.shards`, `spec.slots` and `spec.replicationFactor`. Each user belongs to one table, and a client sees only the table of its user. Adding, changing or dropping a table needs no restart. Default: none.'
@@ -3593,7 +3607,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`. The condition `ReplicasSpread` appears, with the status False, only while one machine holds a quorum of a replicated shard.
+                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`. The condition `ReplicasSpread` appears, with the status False, only while one machine holds a quorum of a replicated shard. Likewise, `ScriptRightsStated` appears only while a declared user's right to run scripts depends on the feature level.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -4365,6 +4379,9 @@ spec:
         - fieldPath: .spec.storage.size
           message: 'spec.storage.size is below the size that the volumes have, which cannot shrink: set at least status.volumeSize'
           rule: self.spec.storage.size == oldSelf.spec.storage.size || !has(self.status) || !has(self.status.volumeSize) || !isQuantity(self.spec.storage.size) || !isQuantity(self.status.volumeSize) || quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0
+        - fieldPath: .spec.storage.className
+          message: 'spec.storage.className cannot be changed: volumes keep their class; create a new cluster and restore into it'
+          rule: 'has(self.spec.storage.className) ? (!has(self.status) || !has(self.status.volumeSize) || (has(oldSelf.spec.storage.className) && self.spec.storage.className == oldSelf.spec.storage.className)) : !has(oldSelf.spec.storage.className)'
         - fieldPath: .spec.archive
           message: 'spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they respond; if these volumes had an archive before, also set spec.archive.abandon to status.incarnation'
           rule: '!has(self.spec.archive) || has(oldSelf.spec.archive) || !(has(oldSelf.status) && has(oldSelf.status.incarnation)) || (has(oldSelf.status) && has(oldSelf.status.addingArchive) && oldSelf.status.addingArchive != ''Uploading'') || has(self.spec.archive.abandon)'

@@ -88,6 +88,10 @@ spec:
                 description: 'Server-side encryption of new objects. Existing objects stay as they are. Default: the bucket''s own encryption setting.'
                 nullable: true
                 properties:
+                  bucketKey:
+                    description: Whether SSE-KMS uses an S3 Bucket Key, which saves KMS requests. A policy that names the ARNs of objects denies it. By default, uploads ask for one, and follow the bucket's own setting if that is denied.
+                    nullable: true
+                    type: boolean
                   kmsKeyID:
                     description: 'Id or ARN of the key for SSE-KMS. Default: the store''s default key.'
                     maxLength: 2048
@@ -106,6 +110,8 @@ spec:
                 x-kubernetes-validations:
                 - message: 'spec.encryption.kmsKeyID is for SSE-KMS: set spec.encryption.type to SSE-KMS, or remove the key'
                   rule: '!has(self.kmsKeyID) || self.type == ''SSE-KMS'''
+                - message: 'spec.encryption.bucketKey is for SSE-KMS: set spec.encryption.type to SSE-KMS, or remove bucketKey'
+                  rule: '!has(self.bucketKey) || self.type == ''SSE-KMS'''
               endpoint:
                 description: 'URL of the S3 server, such as `https://s3.example.com`. Default: the Amazon S3 endpoint of `region`.'
                 maxLength: 512
@@ -116,7 +122,7 @@ spec:
                 - message: 'spec.endpoint is not an endpoint: write http:// or https:// and a host without a path, such as https://s3.example.com'
                   rule: self.matches('^https?://[^/]+/?$')
               omitMultipartChecksums:
-                description: 'Whether multipart uploads go without CRC-32 headers. Set it for a store that refuses them. Strata still verifies every file that it restores. Default: false.'
+                description: 'Whether multipart uploads use Content-MD5 without trying CRC-32 first. Without this setting, they change to Content-MD5 when the store refuses CRC-32 with status 400 or 501. Default: false.'
                 type: boolean
               pathStyle:
                 default: true

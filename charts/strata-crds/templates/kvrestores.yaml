@@ -382,7 +382,7 @@ spec:
                 - since
                 type: object
               sourceUnusedSince:
-                description: Since when no cluster has needed the source archive for this restore. A source in the same namespace keeps the target for one day after this time.
+                description: Since when no cluster has needed the source archive for this restore. A source in the same namespace keeps the target for one day after this time, or for as long as a restore of a time, backup or incarnation waits for its cluster.
                 format: date-time
                 nullable: true
                 type: string
