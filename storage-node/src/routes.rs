@@ -240,6 +240,14 @@ impl RouteTable {
         id.map(|id| TableRoutes { id, all: self }.in_slot_order()).unwrap_or_default()
     }
 
+    /// Whether clients are told of the followers of one of a table's `shards`.
+    ///
+    /// Clients leave replicas out of their scans. redis-py 4 never changes a node's role, so none is named if every node could soon lead. It and
+    /// later versions take a MOVED to a replica for the failover of a whole node, so none is named for a leader of several shards.
+    pub fn announces_replicas(&self, shards: &[&Route], route: &Route) -> bool {
+        shards.len() < self.nodes().count() && shards.iter().filter(|other| other.leader == route.leader).count() == 1
+    }
+
     /// Whether an earlier table of a name may still answer somebody.
     pub fn is_switching(&self, name: &[u8]) -> bool {
         self.named(name, TableState::Closing).flat_map(Table::shard_ids).any(|shard| !self.closed.contains(&shard))

@@ -45,7 +45,7 @@ public class Cluster {
     }
 
     public static void main(String[] arguments) throws InterruptedException {
-        try (var client = RedisClusterClient.create("redis://127.0.0.1:" + arguments[1])) {
+        try (var client = RedisClusterClient.create("redis://127.0.0.1:" + arguments[1] + "?libraryName=Lettuce(replicas)")) {
             var refresh = ClusterTopologyRefreshOptions.builder().enablePeriodicRefresh(Duration.ofSeconds(5)).enableAllAdaptiveRefreshTriggers();
             client.setOptions(ClusterClientOptions.builder()
                 .topologyRefreshOptions(refresh.build())

@@ -69,7 +69,10 @@ pub const DIFFERENT: &[(&str, &str)] = &[
         "invalidations follow a write by a moment; NOLOOP is accepted, but own writes are reported; a new leader invalidates everything",
     ),
     ("client|unblock", "connections of the node that is asked"),
-    ("cluster|nodes", "every node is the master of what it leads; only Lettuce sees `slave` and `fail`, on nodes that lead nothing"),
+    (
+        "cluster|nodes",
+        "every node is the master of what it leads; only the library `Lettuce(replicas)` sees `slave` and `fail`, on nodes that lead nothing",
+    ),
     ("config|get", "the parameters that clients and tools ask for"),
     ("config|rewrite", "refused: edit the KVCluster"),
     ("config|set", "what can change while a node runs, and what only tunes Redis; for anything else edit the KVCluster"),

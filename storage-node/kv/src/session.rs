@@ -587,10 +587,10 @@ pub struct ClusterNode {
 
 /// Whether CLUSTER NODES says `slave` and `fail` to the library that CLIENT SETINFO has named. To all others, every node is a master.
 ///
-/// A library skips such nodes even after they have become leaders, so its commands on all keys must be refused until it reloads. That takes its
-/// name: a node that has restarted cannot otherwise tell it from a plain client, which never reloads.
+/// A library skips such nodes even after they have become leaders, so its commands on all keys must be refused until it reloads. Lettuce reloads
+/// only if it is configured to, so its user asks for roles by this name.
 pub fn sees_node_roles(library: &[u8]) -> bool {
-    library.starts_with(b"Lettuce")
+    library.starts_with(b"Lettuce(replicas)")
 }
 
 /// A range of slots, and who has it; nodes by their place in [`ClusterView::nodes`].

@@ -8,7 +8,7 @@
 //! | a leader changes during the round | also covers that shard | are refused |
 //! | this node has lost a shard since the slot map was made | also covers that shard | are refused once |
 //! | the slot map may lack a primary | also covers that primary's shards | are refused once |
-//! | the slot map is known to lack a primary | also covers that primary's shards | are refused until it is reloaded; except for Lettuce, for some seconds at most |
+//! | the slot map is known to lack a primary | also covers that primary's shards | are refused until it is reloaded; for some seconds at most, unless it sees roles |
 //! | the slot map names a node that leads nothing | covers all shards | are refused if that node may be the only one that is asked |
 //!
 //! A refusal makes the client reload its map and repeat the round. The protocol tells a node neither when a round began nor how old the map is, so
@@ -46,6 +46,8 @@ pub struct Leaders {
     has_few_shards: bool,
     /// The nodes that CLUSTER NODES surely calls healthy masters, even if they lead nothing.
     masters: Vec<StoreId>,
+    /// Whether CLUSTER NODES calls this node a replica, so that no current map with roles makes a client ask it.
+    is_announced_replica: bool,
     origins: Origins,
 }
 
@@ -100,6 +102,7 @@ impl Leaders {
             primaries: BTreeMap::new(),
             has_few_shards: false,
             masters: Vec::new(),
+            is_announced_replica: false,
             origins: Origins::default(),
         }
     }
@@ -117,6 +120,8 @@ impl Leaders {
         self.has_few_shards = self.ranges.len() == 1 || self.ranges.len() < routes.nodes().count();
         self.masters =
             routes.nodes().map(|node| node.store).filter(|store| !self.has_few_shards && !routes.silent.contains(store)).collect();
+        let is_followed = |route: &&Route| route.stores.contains(&self.own) && routes.announces_replicas(&shards, route);
+        self.is_announced_replica = self.is_replica() && shards.iter().any(is_followed);
         let leaders = self.ranges.iter().filter_map(|range| range.leader);
         self.primaries = leaders.map(|leader| (leader, self.primaries.get(&leader).copied().unwrap_or(now_micros))).collect();
     }
@@ -201,9 +206,10 @@ impl Leaders {
     }
 
     /// Whether a client that reloads only in the background may have begun its round without a primary. If a replica knows no map of it, the map is
-    /// from before the replica's start.
+    /// from before the replica's start. The origin's last map may be that of another client, so it does not clear one that asks a replica.
     fn awaits_refresh(&self, origin: &Origin, now_micros: u64) -> bool {
-        self.lacks_primary(origin) || origin.has_just_grown(now_micros) || (origin.map.is_none() && self.is_replica())
+        let is_asked_in_error = self.is_announced_replica || (origin.map.is_none() && self.is_replica());
+        is_asked_in_error || self.lacks_primary(origin) || origin.has_just_grown(now_micros)
     }
 
     /// Begins this node's part of a round that must cover each slot exactly once. None if it must be refused.

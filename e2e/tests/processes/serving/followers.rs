@@ -50,7 +50,7 @@ pub async fn expect_followers_served(cluster: &ProcessCluster, client: &str) -> 
 
 async fn nodes_for_lettuce(port: u16) -> Result<String, Failure> {
     let mut client = Connection::open(port).await?;
-    client.expect("CLIENT SETINFO lib-name Lettuce", "OK").await?;
+    client.expect("CLIENT SETINFO lib-name Lettuce(replicas)", "OK").await?;
     Ok(client.call("CLUSTER NODES").await?.to_string())
 }
 

@@ -10,6 +10,8 @@ const SECOND: u64 = 1_000_000;
 struct Cluster {
     routes: RouteTable,
     nodes: [Coverage; 4],
+    /// The members of every shard.
+    stores: Vec<StoreId>,
     now: u64,
 }
 
@@ -46,7 +48,8 @@ impl Cluster {
         self.now += 1;
         for (slots, leader) in SlotRange::split_evenly(leaders.len() as u16).into_iter().zip(leaders.chars()) {
             let (shard, leader) = (ShardId(slots.first().into()), leader.to_digit(10).map(|node| StoreId(node.into())));
-            self.routes.learn(&Route { shard, table: TableId::DEFAULT, slots, epoch: Epoch(1), term: self.now, leader, stores: vec![] });
+            let stores = self.stores.clone();
+            self.routes.learn(&Route { shard, table: TableId::DEFAULT, slots, epoch: Epoch(1), term: self.now, leader, stores });
         }
         (0..).zip(&mut self.nodes).for_each(|(node, coverage)| coverage.observe(StoreId(node), &self.routes, self.now));
     }
@@ -336,7 +339,7 @@ fn lettuce_is_refused_until_its_map_has_every_primary() {
     for has_restarted in [false, true] {
         let mut cluster = Cluster::steady("0");
         let mut client = cluster.connect("a");
-        client.set_library(b"Lettuce");
+        client.set_library(b"Lettuce(replicas)");
         cluster.tell(0, &mut client.clone(), Told::AllNodes);
         assert!(cluster.admits(0, &mut client));
         if has_restarted {
@@ -354,6 +357,32 @@ fn lettuce_is_refused_until_its_map_has_every_primary() {
         cluster.tell(0, &mut client.clone(), Told::AllNodes);
         assert!(cluster.admits(1, &mut client));
     }
+}
+
+#[test]
+fn a_replica_refuses_a_client_with_roles_although_its_neighbour_has_a_new_map() {
+    let mut cluster = Cluster { stores: [0, 1, 2].map(StoreId).into(), ..Cluster::of_four_nodes() };
+    cluster.elect("0");
+    let mut client = cluster.connect("a");
+    client.set_library(b"Lettuce(replicas)");
+    cluster.tell(0, &mut client.clone(), Told::AllNodes);
+    cluster.elect("1");
+    cluster.tell(1, &mut client.clone(), Told::AllNodes);
+    cluster.now += 100 * SECOND;
+    cluster.tell(0, &mut client, Told::ToReload);
+    assert_eq!([0, 1, 3].map(|node| cluster.admits(node, &mut client.clone())), [false, true, true], "node 3 is a master without slots");
+}
+
+#[test]
+fn lettuce_with_its_default_name_is_refused_only_once() {
+    let mut cluster = Cluster::steady("0");
+    let mut client = cluster.connect("a");
+    client.set_library(b"Lettuce");
+    cluster.nodes[0] = Coverage::default();
+    cluster.elect("1");
+    cluster.now += 100 * SECOND;
+    cluster.tell(0, &mut client, Told::ToReload);
+    assert!(cluster.admits(0, &mut client), "it asks every node, and never reloads");
 }
 
 #[test]

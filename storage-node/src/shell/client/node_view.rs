@@ -238,9 +238,6 @@ impl Node for NodeInTable<'_> {
             is_connected: !routes.silent.contains(&node.store),
         });
         let all = routes.announced(self.table);
-        // Clients leave replicas out of their scans. redis-py 4 never changes a node's role, so none is named if every node could soon lead. It and
-        // later versions take a MOVED to a replica for the failover of a whole node, so none is named for a leader of several shards.
-        let has_replicas = |leader| all.len() < stores.len() && all.iter().filter(|route| route.leader == leader).count() == 1;
         let ranges: Vec<LedRange> = all
             .iter()
             .filter_map(|route| {
@@ -252,7 +249,7 @@ impl Node for NodeInTable<'_> {
                     .stores
                     .iter()
                     .filter_map(|store| place(*store))
-                    .filter(|index| has_replicas(route.leader) && *index != leader)
+                    .filter(|index| routes.announces_replicas(&all, route) && *index != leader)
                     .collect();
                 Some(LedRange { slots: route.slots.served(), leader, replicas })
             })
