@@ -13,6 +13,9 @@ use strata_engine::tablet::{DiskSpace, RocksTabletStore};
 /// Minimum time between two flushes on a full disk, in milliseconds. Deletions free nothing until they are flushed.
 const FULL_DISK_FLUSH_MILLIS: u64 = 5_000;
 
+/// The pause after a failed compaction of a split's halves, in milliseconds. Each attempt may rewrite a whole tablet.
+const DISOWNED_RETRY_MILLIS: u64 = 60_000;
+
 /// How much of the tablets of older builds is scanned for their largest rows between two pauses, in bytes.
 const ROW_SCAN_BYTES: usize = 64 << 20;
 
@@ -44,7 +47,7 @@ fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, reserve_bytes: u64, cl
     // A disk that cannot be measured counts as empty, as it does for the host.
     let free_bytes = || disk_bytes(data_dir).filter(|(total, _)| *total > 0).map_or(u64::MAX, |(_, free)| free);
     let measure = || DiskSpace { free_bytes: free_bytes(), reserve_bytes };
-    let (mut flush_due_ms, mut is_reclaiming) = (0, false);
+    let (mut flush_due_ms, mut disowned_due_ms, mut is_reclaiming) = (0, 0, false);
     let mut tombstones_due_ms = clock.monotonic_ms() + limits::TOMBSTONE_LOOK_MILLIS;
     loop {
         if !is_reclaiming {
@@ -63,8 +66,11 @@ fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, reserve_bytes: u64, cl
             }
             Err(error) => tracing::warn!(%error, "cannot rewrite a table file of an older release; lookups in it stay slow"),
         }
-        if let Err(error) = tablets.compact_disowned() {
+        if clock.monotonic_ms() >= disowned_due_ms
+            && let Err(error) = tablets.compact_disowned(&measure)
+        {
             tracing::warn!(%error, "cannot free the space of the other half of a split");
+            disowned_due_ms = clock.monotonic_ms() + DISOWNED_RETRY_MILLIS;
         }
         tablets.estimate_halves();
         tablets.find_largest_rows(ROW_SCAN_BYTES);

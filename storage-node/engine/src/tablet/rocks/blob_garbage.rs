@@ -6,6 +6,7 @@
 use super::{
     LIVE_BLOB_FILES_SIZE, RocksTablet,
     options::{BLOB_AGE_CUTOFF, BLOB_FORCE_THRESHOLD},
+    reclaim::DiskSpace,
 };
 use crate::{EngineError, tablet::TabletFamily};
 use rocksdb::{BottommostLevelCompaction, CompactOptions};
@@ -49,14 +50,24 @@ impl RocksTablet {
     }
 
     /// Rewrites all blob files at once if there is garbage to collect. After a split, half of every file is garbage.
-    pub(super) fn rewrite_blobs_with_garbage(&self) {
-        if self.has_blob_garbage(BYTES_PER_GARBAGE_BYTE) {
-            let mut options = CompactOptions::default();
-            options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-            options.set_blob_garbage_collection_policy(FORCED_COLLECTION);
-            options.set_blob_garbage_collection_age_cutoff(1.0);
-            self.db.compact_range_cf_opt(self.family(TabletFamily::Data), None::<&[u8]>, None::<&[u8]>, &options);
+    ///
+    /// The old files stay until the end, so this fails without writing if the live values do not fit above the disk's reserve.
+    pub(super) fn rewrite_blobs_with_garbage(&self, space: DiskSpace) -> Result<(), EngineError> {
+        if !self.has_blob_garbage(BYTES_PER_GARBAGE_BYTE) {
+            return Ok(());
         }
+        let bytes = |property: &CStr| self.number(TabletFamily::Data, property);
+        let live_bytes = bytes(LIVE_BLOB_FILES_SIZE).saturating_sub(bytes(LIVE_BLOB_GARBAGE_SIZE));
+        if live_bytes > space.spare_bytes() {
+            let reason = format!("{live_bytes} bytes do not fit above the disk's reserve; grow the volume");
+            return Err(EngineError::Failed { doing: "cannot rewrite the blob files of a tablet", reason });
+        }
+        let mut options = CompactOptions::default();
+        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
+        options.set_blob_garbage_collection_policy(FORCED_COLLECTION);
+        options.set_blob_garbage_collection_age_cutoff(1.0);
+        self.db.compact_range_cf_opt(self.family(TabletFamily::Data), None::<&[u8]>, None::<&[u8]>, &options);
+        Ok(())
     }
 
     /// Sets the share of the blob files that compactions empty, while the disk is too short of space to leave that to RocksDB.

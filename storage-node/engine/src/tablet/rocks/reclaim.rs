@@ -61,7 +61,7 @@ impl DiskSpace {
         self.spare_bytes() < self.reserve_bytes / 16
     }
 
-    fn spare_bytes(self) -> u64 {
+    pub(super) fn spare_bytes(self) -> u64 {
         self.free_bytes.saturating_sub(self.reserve_bytes)
     }
 
