@@ -109,12 +109,16 @@ pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, Str
     within(millis).ok_or_else(|| format!("{}is not a time to live: write seconds from 0 on, a duration such as PT30M, or null", is(cell)))
 }
 
-/// Whether a time to live is too large for seconds, and no likely duration in a finer unit: the largest integer of a type, or a row of nines.
+/// Whether a time to live is too large for seconds, and no likely duration in a finer unit.
 fn means_forever(number: f64) -> bool {
+    number.is_finite() && (means_never(number) || number >= 1e18)
+}
+
+/// Whether a number is the largest integer of a type, or a row of twelve or more nines.
+fn means_never(number: f64) -> bool {
     // A float cannot tell sixteen or more nines from the next number.
-    let is_nines = [1e12, 1e13, 1e14, 1e15, 1e16, 1e17].contains(&(number + 1.0));
-    let is_largest = [((1_u64 << 53) - 1) as f64, (i64::MAX / 1_000) as f64].contains(&number);
-    number.is_finite() && (is_nines || is_largest || number >= 1e18)
+    let is_nines = [1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18, 1e19].contains(&(number + 1.0));
+    is_nines || [((1_u64 << 53) - 1) as f64, (i64::MAX / 1_000) as f64, i64::MAX as f64, u64::MAX as f64].contains(&number)
 }
 
 /// The unit of a number without `--time-unit`: seconds in a column named like `ttl_seconds`. A number in one like `ttl_ms`, `ttlMillis` or
@@ -144,9 +148,12 @@ fn unit_in_name(column: &[u8]) -> Option<&'static str> {
 
 /// An expire time in milliseconds since the Unix epoch; none for a key that does not expire.
 pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, String> {
+    let is_in_seconds = matches!(unit, None | Some(Unit::Seconds));
     let millis = match time(cell) {
         Time::Never => return Ok(None),
-        Time::Number(number) if matches!(unit, None | Some(Unit::Seconds)) && means_never(number) => return Ok(None),
+        Time::Number(number) if is_in_seconds && means_never(number) => return Ok(None),
+        // It may be a date in a form that we do not know. Such keys keep an expire time, so that the summary warns of them.
+        Time::Number(number) if is_in_seconds && is_beyond_any_date(number) => UNIX_MILLIS_MAX - 1_000.0,
         Time::Number(number) if unit.is_none() && number.is_finite() && number * 1_000.0 > UNIX_MILLIS_MAX => {
             let units = [(Unit::Milliseconds, "ms"), (Unit::Microseconds, "us")];
             let likely = units.iter().find(|(unit, _)| millis(number, Some(*unit)) <= UNIX_MILLIS_MAX).map_or("ns", |(_, name)| name);
@@ -165,17 +172,15 @@ pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, St
     within(millis).ok_or_else(|| format!("{}is not a time between 1970 and 9999: {remedy}", is(cell)))
 }
 
-/// Whether an expire time is too large for seconds, and no likely date in a finer unit: the largest integer of a type, or a row of nines.
-fn means_never(number: f64) -> bool {
+/// Whether an expire time is too large for seconds, and no likely date in a finer unit.
+fn is_beyond_any_date(number: f64) -> bool {
     /// The start of the year 2200, in milliseconds since the Unix epoch.
     const LIKELY_MILLIS_MAX: f64 = 7_258_118_400_000.0;
     let finer = [Unit::Milliseconds, Unit::Microseconds, Unit::Nanoseconds].map(|unit| millis(number, Some(unit)));
     let is_date = finer.into_iter().find(|time| *time <= UNIX_MILLIS_MAX).is_some_and(|time| time < LIKELY_MILLIS_MAX);
-    // These rows of nines would be a moment in 2001.
-    let is_nines = [1e12, 1e15, 1e18].contains(&(number + 1.0));
     // Such as 20300131120000, also with a fraction of a second.
     let begins_with_year = [1e10, 1e13, 1e16].into_iter().any(|scale| (1_970.0..2_200.0).contains(&(number / scale)));
-    number.is_finite() && (is_nines || !(is_date || begins_with_year))
+    number.is_finite() && !is_date && !begins_with_year
 }
 
 /// Refuses an expire time without `--time-unit` whose row would pass for expired only because it is read as seconds.
@@ -301,6 +306,10 @@ mod tests {
     fn a_large_number_that_means_a_real_time_keeps_no_key_for_ever() {
         for written in ["20300131120000", "20300131120000123", "20300131120000123456"] {
             assert!(unix_ms(&text(written), None).is_err(), "{written}");
+        }
+        // A date with its day first, a Windows FILETIME, and ticks of 100 ns.
+        for written in ["31012030120000", "135000000000000000", "18934560000000000"] {
+            assert_eq!(unix_ms(&text(written), None), unix_ms(&text("9999-12-31 23:59:59"), None), "{written}");
         }
         for nanoseconds in ["1000000000000", "86400000000000", "31536000000000000"] {
             assert!(ttl_ms(&text(nanoseconds), Some(Unit::Seconds)).is_err(), "{nanoseconds}");
