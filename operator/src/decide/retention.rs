@@ -182,9 +182,9 @@ pub(crate) fn needs_its_source(restore: &KVRestore, now: Timestamp) -> bool {
 /// When a restore gives its target up. None while a cluster uses it, or while it waits for one with a target that the cleanup would destroy.
 fn kept_until_millis(restore: &KVRestore) -> Option<u64> {
     let (spec, status) = (&restore.spec, restore.status.as_ref()?);
-    // Only a plan shows that a name is not mistyped. The latest state needs no keeping.
-    let is_named = status.plan.is_some() && (spec.target.backup.is_some() || spec.source.incarnation.is_some());
-    let is_waiting = !status.phase.is_terminal() && (is_named || spec.target.time.is_some());
+    // The latest state needs no keeping. Only a plan shows that the target exists.
+    let has_target = spec.target.time.is_some() || spec.target.backup.is_some() || spec.source.incarnation.is_some();
+    let is_waiting = !status.phase.is_terminal() && status.plan.is_some() && has_target;
     status.source_unused_since.as_ref().filter(|_| !is_waiting).map(|since| millis(since) + NEEDED_AFTERWARDS_MILLIS)
 }
 

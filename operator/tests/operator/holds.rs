@@ -207,6 +207,14 @@ fn a_restore_keeps_the_time_that_it_names_while_it_waits_for_a_cluster() {
 }
 
 #[test]
+fn a_restore_that_finds_no_plan_keeps_its_time_only_for_a_day() {
+    let mut lost = Restoring { bucket: Arc::default(), ..Restoring::to("{type: Time, time: '1970-01-01T00:00:09Z'}") };
+    lost.pass(80, None);
+    assert_eq!(lost.pass(100, None).phase, JobPhase::Waiting);
+    check(&lost.beside_its_source(), &["trim 90"], &[]);
+}
+
+#[test]
 fn a_restore_keeps_the_backup_that_it_names_while_it_waits_for_a_cluster() {
     let mut waiting = Restoring::to("{type: Latest}");
     waiting.pass(80, None);
