@@ -180,7 +180,7 @@ fn stuck(seen: &Observation) -> impl Iterator<Item = Act> {
     // In a cluster that has begun, pods that crash are left to the rollout, which takes one at a time.
     let has_begun = seen.state().is_some_and(|state| !begin::is_over(seen, state));
     let runs_nothing =
-        move |pod: &str, fact: &PodFact| fact.is_idle || versions::refusal(fact).is_some() || (seen.is_crashed(pod) && !has_begun);
+        move |pod: &str, fact: &PodFact| fact.is_idle || versions::refusal(fact).is_some() || (view::is_crashed(seen, pod) && !has_begun);
     let is_stuck = move |pod: &str, fact: &PodFact| fact.lacks_volume || (fact.is_outdated && runs_nothing(pod, fact));
     seen.pods.iter().filter(move |(pod, fact)| is_stuck(pod.as_str(), fact)).map(|(pod, _)| Act::Restart { pod: pod.clone() })
 }
@@ -279,7 +279,7 @@ fn roll_out(seen: &Observation, life: &Life, view: &View, is_still: bool, decisi
 /// What is wrong with new pods although all shards are whole, and would befall the next one, too.
 fn harm_of_rollout(seen: &Observation, name: &str) -> Option<Unmet> {
     let next = &seen.pods[name];
-    if seen.is_crashed(name) || planted(Mistake::RolloutUngated) {
+    if view::is_crashed(seen, name) || planted(Mistake::RolloutUngated) {
         return None;
     }
     if seen.access.is_incomplete {

@@ -166,8 +166,8 @@ pub struct PodFact {
     pub started: Option<Timestamp>,
     /// Whether its process ended and does not stay up.
     pub is_crashed: bool,
-    /// Whether any of its ordinary containers keeps crashing, such as an injected proxy.
-    pub has_crashed_container: bool,
+    /// Whether any of its containers keeps crashing or cannot start, such as an injected proxy.
+    pub has_broken_container: bool,
     /// The error with which its node exited, while it does not run.
     pub last_error: Option<String>,
     /// Whether its node never ran: it waits for a machine, a volume, an image or a Secret.
@@ -239,11 +239,6 @@ impl Observation {
     /// Whether a pod exists, and was made from another template than the declared one.
     pub fn is_outdated(&self, pod: &str) -> bool {
         self.pods.get(pod).is_some_and(|fact| fact.is_outdated)
-    }
-
-    /// Whether a pod's node keeps crashing, or is silent behind a proxy that does.
-    pub fn is_crashed(&self, pod: &str) -> bool {
-        self.pods.get(pod).is_some_and(|fact| fact.is_crashed || (fact.has_crashed_container && !self.reports.contains_key(pod)))
     }
 
     /// Whether an object exists just as it is wanted.

@@ -2,12 +2,14 @@
 
 use crate::{
     life::{Life, ours},
+    limits::LOST_SILENCE_MILLIS,
     observation::Observation,
     places::{Place, claim_of, places, prepared_size},
     resources,
     state::PersistedPlan,
     tables,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, StoreId, TableId};
@@ -140,6 +142,18 @@ pub fn silent_millis(seen: &Observation, life: &Life, store: StoreId) -> u64 {
     let mut silences: Vec<u64> = holders.into_values().map(silence).collect();
     silences.sort_unstable_by(|one, other| other.cmp(one));
     silences.get(Policy::quorum(nodes) - 1).copied().unwrap_or_default()
+}
+
+/// Whether a pod's node keeps crashing, or is cut off by a broken container such as a proxy. Such a pod is restarted without any gate, so one
+/// missed report is not enough.
+pub(crate) fn is_crashed(seen: &Observation, pod: &str) -> bool {
+    let is_cut_off = || {
+        let is_old = |since: &Time| seen.now.duration_since(since.0).as_millis() >= LOST_SILENCE_MILLIS.into();
+        !seen.reports.contains_key(pod)
+            && seen.last_member(pod).is_none_or(|member| member.silent_since.as_ref().is_some_and(is_old))
+            && seen.stores().get(pod).is_none_or(|store| heard_age(seen, *store) >= LOST_SILENCE_MILLIS)
+    };
+    seen.pods.get(pod).is_some_and(|fact| fact.is_crashed || (fact.has_broken_container && is_cut_off()))
 }
 
 /// How long ago any node heard a store, in milliseconds.

@@ -114,7 +114,7 @@ pub(super) fn pods(seen: &Observation) -> Vec<PodView> {
         name: name.clone(),
         store: stores.get(name).copied(),
         is_outdated: fact.is_outdated,
-        is_crashed: seen.is_crashed(name),
+        is_crashed: view::is_crashed(seen, name),
         is_ready: fact.is_ready,
     };
     seen.pods.iter().filter(|(name, _)| places.contains(*name)).map(pod).collect()

@@ -127,7 +127,7 @@ pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeCl
         lacks_default_requests: !pod.spec.as_ref().is_some_and(has_default_requests),
         image_without_request: pod.spec.as_ref().and_then(image_without_request),
         is_ready,
-        has_crashed_container: pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten()).any(keeps_crashing),
+        has_broken_container: has_broken_container(pod),
         held_back: held_back(pod),
         ip: address(pod).and_then(|address| address.parse().ok()),
         ..PodFact::default()
@@ -135,7 +135,7 @@ pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeCl
     if let Some(status) = node {
         let waiting = status.state.as_ref().and_then(|state| state.waiting.as_ref());
         let reason = waiting.and_then(|waiting| waiting.reason.clone());
-        fact.is_crashed = keeps_crashing(status);
+        fact.is_crashed = reason.as_deref() == Some("CrashLoopBackOff");
         fact.waits = reason.or(fact.waits);
         fact.last_error = last_error(status);
         let running = status.state.as_ref().and_then(|state| state.running.as_ref()).filter(|_| status.restart_count == 0);
@@ -145,8 +145,11 @@ pub(super) fn fact(pod: &Pod, sets: &[StatefulSet], claims: &[PersistentVolumeCl
     fact
 }
 
-fn keeps_crashing(container: &ContainerStatus) -> bool {
-    container.state.as_ref().and_then(|state| state.waiting.as_ref()?.reason.as_deref()) == Some("CrashLoopBackOff")
+/// A native sidecar is listed among the init containers.
+fn has_broken_container(pod: &Pod) -> bool {
+    let lists = pod.status.iter().flat_map(|status| [&status.container_statuses, &status.init_container_statuses]);
+    let mut reasons = lists.flatten().flatten().filter_map(|container| container.state.as_ref()?.waiting.as_ref()?.reason.as_deref());
+    reasons.any(|reason| !["ContainerCreating", "PodInitializing"].contains(&reason))
 }
 
 fn node_status(pod: &Pod) -> Option<&ContainerStatus> {
@@ -281,11 +284,23 @@ mod tests {
             let status = |name: &str, state: &Value| json!({"name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state});
             let pod = json!({"status": {"containerStatuses": [status("strata-node", node), status("proxy", proxy)]}});
             let found = fact(&serde_json::from_value(pod).expect("a pod"), &[], &[]);
-            (found.is_idle, found.is_crashed, found.started.is_some(), found.has_crashed_container)
+            (found.is_idle, found.is_crashed, found.started.is_some(), found.has_broken_container)
         };
         let running = json!({"running": {"startedAt": "2026-01-01T00:00:00Z"}});
-        assert_eq!(beside(&json!({"waiting": {"reason": "ErrImagePull"}}), &running), (true, false, false, false));
+        assert_eq!(beside(&json!({"waiting": {"reason": "ErrImagePull"}}), &running), (true, false, false, true));
         assert_eq!(beside(&running, &json!({"waiting": {"reason": "CrashLoopBackOff"}})), (false, false, true, true));
+    }
+
+    #[test]
+    fn a_container_is_broken_unless_it_runs_or_is_about_to() {
+        for list in ["containerStatuses", "initContainerStatuses"] {
+            for (reason, expected) in [("CrashLoopBackOff", true), ("ImagePullBackOff", true), ("PodInitializing", false)] {
+                let state = json!({"waiting": {"reason": reason}});
+                let proxy = json!({"name": "proxy", "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state});
+                let pod = serde_json::from_value(json!({"status": {list: [proxy]}})).expect("a pod");
+                assert_eq!(fact(&pod, &[], &[]).has_broken_container, expected, "{reason} in {list}");
+            }
+        }
     }
 
     #[test]

@@ -1,7 +1,9 @@
 //! Clients may resolve the name of a restarted pod to its old address for a while.
 
 use super::{seen_after, yaml};
-use strata_node_api::OrderKind;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use std::time::Duration;
+use strata_node_api::{Heard, OrderKind};
 use strata_operator::{decide::decide, decision::Act, observation::Observation};
 
 /// A cluster with the default delay. The node of `orders-a-0` has run for so long and leads nothing, and the others are old.
@@ -73,12 +75,25 @@ fn nodes_that_started_together_are_balanced_at_once() {
 }
 
 #[test]
-fn an_outdated_pod_that_is_silent_behind_a_crashing_proxy_waits_for_nothing() {
-    for (is_silent, has_crashed_container) in [(true, true), (true, false), (false, true)] {
+fn an_outdated_pod_that_is_cut_off_by_a_broken_proxy_waits_for_nothing() {
+    let pod = "orders-b-0".to_owned();
+    for (has_broken_container, silent_seconds, unheard_millis, expected) in [
+        (true, Some(10), 10_000, true),
+        (false, Some(10), 10_000, false),
+        (true, None, 10_000, false),
+        (true, Some(3), 10_000, false),
+        (true, Some(10), 200, false),
+    ] {
         let mut seen = restarted(2, 1_000, "pod orders-b-0 outdated\nshard 0 led by a1");
-        seen.pods.get_mut("orders-b-0").expect("it exists").has_crashed_container = has_crashed_container;
-        seen.reports.retain(|pod, _| !is_silent || pod != "orders-b-0");
-        let restarts = decide(&seen).acts.contains(&Act::Restart { pod: "orders-b-0".to_owned() });
-        assert_eq!(restarts, is_silent && has_crashed_container, "silent: {is_silent}, crashing: {has_crashed_container}");
+        seen.pods.get_mut(&pod).expect("it exists").has_broken_container = has_broken_container;
+        let heard = Heard { store: seen.reports[&pod].store, millis_ago: unheard_millis };
+        seen.reports.values_mut().for_each(|report| report.heard = vec![heard]);
+        if let Some(seconds) = silent_seconds {
+            seen.reports.remove(&pod);
+            let member = seen.cluster.status.iter_mut().flat_map(|status| &mut status.members).find(|member| member.pod == pod);
+            member.expect("it is a member").silent_since = Some(Time(seen.now - Duration::from_secs(seconds)));
+        }
+        let restarts = decide(&seen).acts.contains(&Act::Restart { pod: pod.clone() });
+        assert_eq!(restarts, expected, "broken: {has_broken_container}, silent for {silent_seconds:?} s, unheard for {unheard_millis} ms");
     }
 }
