@@ -51,8 +51,8 @@ pub struct Observation {
     pub sets: BTreeMap<String, SetFact>,
     /// The volume claims with the cluster's label, by name.
     pub claims: BTreeMap<String, ClaimFact>,
-    /// The requested sizes of the claims that lack the label and may hold data, by the pod that would mount them. They are never written.
-    pub prepared_volumes: BTreeMap<String, Size>,
+    /// The claims that lack the label and may hold data, by the pod that would mount them. They are never written.
+    pub prepared_volumes: BTreeMap<String, ClaimFact>,
     /// What orders follow from; none where nothing was persisted for this KVCluster. The error says why it cannot be read.
     pub state: Result<Option<OperatorState>, String>,
     /// What the cluster's Secrets say.

@@ -101,8 +101,7 @@ async fn read_workloads(reader: Reader<'_>, seen: &mut Observation, applied: &mu
     let sets: Vec<StatefulSet> = objects::list(reader, &names).await?;
     let pods = reader.list_labelled(&names, |pod: &Pod| names::is_pod(cluster, &pod.name_any())).await?;
     // After the pods: a claim is bound before its pod is placed, so that one without a volume now never had one.
-    let is_of_pod = |claim: &PersistentVolumeClaim| places::pod_of(&claim.name_any()).is_some_and(|pod| names::is_pod(cluster, pod));
-    let named: Vec<PersistentVolumeClaim> = reader.list(is_of_pod).await?;
+    let named = read_claims(reader, seen, &pods).await?;
     let (claims, prepared): (Vec<_>, Vec<_>) = named.into_iter().partition(|claim| ownership::is_labelled(&names, &claim.metadata));
     seen.prepared_volumes = prepared.iter().filter_map(workloads::prepared_volume).collect();
     applied.note(&sets);
@@ -117,6 +116,18 @@ async fn read_workloads(reader: Reader<'_>, seen: &mut Observation, applied: &mu
         tracing::warn!("cannot look up the machines of volumes: the API server does not respond");
     }
     Ok(pods.iter().filter_map(|pod| Some((pod.name_any(), workloads::address(pod)?))).collect())
+}
+
+/// The claims that are named for the cluster's pods. Prepared ones have no label, so all claims of the namespace are listed where one may count.
+async fn read_claims(reader: Reader<'_>, seen: &Observation, pods: &[Pod]) -> Result<Vec<PersistentVolumeClaim>, Error> {
+    let is_of_pod = |claim: &PersistentVolumeClaim| places::pod_of(&claim.name_any()).is_some_and(|pod| names::is_pod(&seen.cluster, pod));
+    let labelled = reader.list_labelled(&Names::of(&seen.cluster), is_of_pod).await?;
+    let labelled_names = labelled.iter().map(ResourceExt::name_any).collect();
+    if places::may_have_prepared_claims(seen, pods.iter().map(ResourceExt::name_any), &labelled_names) {
+        reader.list(is_of_pod).await
+    } else {
+        Ok(labelled)
+    }
 }
 
 /// Reads the restores, backups and loads that concern the cluster or its archive.

@@ -59,7 +59,15 @@ pub fn pod_of(claim: &str) -> Option<&str> {
 
 /// The size of the volume that a user has prepared for a pod, unless it turned out to be somebody else's.
 pub(crate) fn prepared_size<'a>(seen: &'a Observation, pod: &str) -> Option<&'a Size> {
-    seen.prepared_volumes.get(pod).filter(|_| !seen.foreign.contains(&("PersistentVolumeClaim".to_owned(), claim_of(pod))))
+    let is_foreign = seen.foreign.contains(&("PersistentVolumeClaim".to_owned(), claim_of(pod)));
+    seen.prepared_volumes.get(pod).filter(|_| !is_foreign).map(|claim| &claim.requested)
+}
+
+/// Whether a claim without the cluster's label may count, given the pods that exist and the names of the labelled claims.
+pub fn may_have_prepared_claims(seen: &Observation, pods: impl Iterator<Item = String>, labelled: &BTreeSet<String>) -> bool {
+    let members = seen.cluster.status.iter().flat_map(|status| &status.members).map(|member| member.pod.clone());
+    let mut known = pods.chain(members).chain(places(seen).into_iter().map(|place| place.pod));
+    Life::last_known(seen).is_none() || known.any(|pod| !labelled.contains(&claim_of(&pod)))
 }
 
 /// The stores that shards count on, as every replica that reports knows its members. None where not every shard has a leader that reports: another member may
@@ -100,7 +108,7 @@ pub fn places(seen: &Observation) -> Vec<Place> {
         let set = names.stateful_set(&zone);
         let place = move |ordinal: i32| {
             let pod = format!("{set}-{ordinal}");
-            let is_claim_going = seen.claims.get(&claim_of(&pod)).is_some_and(|claim| claim.is_going);
+            let is_claim_going = seen.claims.get(&claim_of(&pod)).or(seen.prepared_volumes.get(&pod)).is_some_and(|claim| claim.is_going);
             Place { pod, zone: zone.clone(), is_declared: ordinal < declared, is_claim_going }
         };
         (0..declared.max(claimed(seen, &needed, &place(0).pod))).map(place).collect::<Vec<_>>()

@@ -23,7 +23,8 @@ pub(super) fn release(seen: &Observation, life: &Life, is_safe: bool) -> Vec<Act
     let mut acts = Vec::new();
     for Place { pod, is_declared, is_claim_going, .. } in places {
         let claim = places::claim_of(&pod);
-        if !seen.claims.contains_key(&claim) || !needed.spares(seen, &pod) {
+        // Only the user deletes a prepared claim.
+        if !(is_claim_going || seen.claims.contains_key(&claim)) || !needed.spares(seen, &pod) {
             continue;
         }
         // The copies of a silent store may be better than damaged ones. A quarantined store that stays is emptied in place.

@@ -67,12 +67,14 @@ pub(super) fn kept_sizes(seen: &Observation) -> BTreeMap<String, Size> {
     seen.sets.iter().filter_map(|(name, set)| Some((name.clone(), set.claim_size.clone().filter(is_other)?))).collect()
 }
 
-/// The size that the claims request, the largest if they differ: Kubernetes never shrinks a volume.
+/// The size that the claims request, the largest if they differ: Kubernetes never shrinks a volume. Prepared claims do not grow, so they count only
+/// if there are no others.
 pub(super) fn size(seen: &Observation) -> Option<Size> {
     let prepared = places::places(seen).into_iter().filter_map(|place| places::prepared_size(seen, &place.pod));
     // The declared size may only change to this one or more, and a large prepared volume must not force that on the others.
     let prepared = prepared.map(|size| if size.bytes() > declared(seen) { &seen.cluster.spec.storage.size } else { size });
-    bound(seen).map(|(_, claim)| &claim.requested).chain(prepared).max_by_key(|size| size.bytes()).cloned()
+    let largest = bound(seen).map(|(_, claim)| &claim.requested).max_by_key(|size| size.bytes());
+    largest.or_else(|| prepared.max_by_key(|size| size.bytes())).cloned()
 }
 
 /// Says what is left to Kubernetes, and to people.

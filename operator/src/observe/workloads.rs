@@ -69,10 +69,10 @@ fn has_source(claim: &PersistentVolumeClaim) -> bool {
     claim.spec.as_ref().is_some_and(|spec| spec.data_source.is_some() || spec.data_source_ref.is_some() || spec.selector.is_some())
 }
 
-/// The pod and the size of a claim that may hold data. One that is made from a snapshot may stay unbound until its pod exists.
-pub(super) fn prepared_volume(claim: &PersistentVolumeClaim) -> Option<(String, Size)> {
+/// The pod and the facts of a claim that may hold data. One that is made from a snapshot may stay unbound until its pod exists.
+pub(super) fn prepared_volume(claim: &PersistentVolumeClaim) -> Option<(String, ClaimFact)> {
     let (pod, fact) = (places::pod_of(claim.metadata.name.as_deref()?)?, claim_fact(claim));
-    (fact.has_volume || has_source(claim)).then(|| (pod.to_owned(), fact.requested))
+    (fact.has_volume || has_source(claim)).then(|| (pod.to_owned(), fact))
 }
 
 /// The facts of a volume claim.

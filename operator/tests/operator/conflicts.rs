@@ -8,8 +8,8 @@ use strata_operator::{
     decide::{decide, question, unclaimed},
     decision::Act,
     life::Life,
-    observation::Observation,
-    places::sizes,
+    observation::{ClaimFact, Observation},
+    places::{may_have_prepared_claims, sizes},
     view::view,
 };
 use strata_planner::NodeState;
@@ -92,20 +92,45 @@ fn a_prepared_service_account_is_used_and_not_written() {
     assert!(applied(&seen).contains(&key("StatefulSet", "orders-a")));
 }
 
+fn prepared_claim() -> ClaimFact {
+    ClaimFact {
+        requested: Size("2Gi".to_owned()),
+        capacity: None,
+        class: None,
+        is_prepared: true,
+        has_volume: true,
+        is_going: false,
+        created: None,
+        condition: None,
+    }
+}
+
 /// The same cluster on unlabelled claims: one for each of its three nodes, and one for `orders-a-1`.
 fn on_prepared_claims(mut seen: Observation) -> Observation {
     seen.claims.clear();
     let pods = ["orders-a-0", "orders-a-1", "orders-b-0", "orders-c-0"];
-    seen.prepared_volumes = pods.map(|pod| (pod.to_owned(), Size("2Gi".to_owned()))).into();
+    seen.prepared_volumes = pods.map(|pod| (pod.to_owned(), prepared_claim())).into();
     seen
 }
 
 #[test]
 fn a_new_cluster_looks_at_every_prepared_volume() {
     let mut seen = on_prepared_claims(seen_after(""));
-    seen.prepared_volumes.extend(["orders-a-2026", "orders-a-07"].map(|copy| (copy.to_owned(), Size("2Gi".to_owned()))));
+    seen.prepared_volumes.extend(["orders-a-2026", "orders-a-07"].map(|copy| (copy.to_owned(), prepared_claim())));
     assert_eq!(sizes(&seen)["orders-a"], 2);
     assert!(unclaimed(&seen).contains(&key("PersistentVolumeClaim", "data-orders-a-1")), "it may be somebody else's");
+}
+
+#[test]
+fn unlabelled_claims_are_not_listed_for_a_cluster_whose_pods_all_have_labelled_ones() {
+    let mut seen = serving();
+    let labelled = seen.claims.keys().cloned().collect();
+    let are_listed = |seen: &Observation, pod: &str| may_have_prepared_claims(seen, [pod.to_owned()].into_iter(), &labelled);
+    assert!(!are_listed(&seen, "orders-a-0"));
+    assert!(are_listed(&seen, "orders-a-1"));
+    assert!(are_listed(&seen_after(""), "orders-a-0"), "a new cluster");
+    seen.cluster.spec.nodes = 4;
+    assert!(are_listed(&seen, "orders-a-0"));
 }
 
 #[test]
@@ -145,6 +170,29 @@ fn prepared_volumes_have_a_size_in_the_status_and_do_not_grow() {
     }
     seen.foreign = ["a", "b", "c"].map(|zone| key("PersistentVolumeClaim", &format!("data-orders-{zone}-0"))).into();
     assert_eq!(decide(&seen).status.volume_size, None);
+}
+
+#[test]
+fn a_large_prepared_volume_does_not_fix_a_size_that_the_others_never_got() {
+    let mut seen = serving();
+    let before = seen.claims.remove("data-orders-a-0").expect("it exists").requested;
+    seen.prepared_volumes.insert("orders-a-0".to_owned(), ClaimFact { requested: Size("100Gi".to_owned()), ..prepared_claim() });
+    seen.cluster.spec.storage.size = Size("20Gi".to_owned());
+    assert_eq!(decide(&seen).status.volume_size, Some(before));
+}
+
+#[test]
+fn a_pod_whose_prepared_claim_is_deleted_is_drained_and_then_restarted() {
+    let (mut seen, pod) = (on_prepared_claims(serving()), "orders-c-0".to_owned());
+    seen.prepared_volumes.get_mut(&pod).expect("it exists").is_going = true;
+    let (life, store) = (Life::last_known(&seen).expect("it has begun"), seen.reports[&pod].store);
+    assert!(view(&seen, &life, Epoch(1), Vec::new()).nodes[&store].is_leaving);
+    let restart = Act::Restart { pod };
+    assert!(!decide(&seen).acts.contains(&restart));
+    for replica in seen.reports.values_mut().flat_map(|report| &mut report.shards) {
+        replica.members.retain(|member| member.store != store);
+    }
+    assert!(decide(&seen).acts.contains(&restart));
 }
 
 #[test]
