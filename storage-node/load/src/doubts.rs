@@ -21,8 +21,8 @@ impl fmt::Display for Doubts {
             (self.escaped_rows, "rows have two backslashes inside quotes: for a file of Spark, give --quotes backslash"),
             (
                 self.lasting_keys,
-                "keys expire in more than 10 years: if their times are not in seconds, give --time-unit; if they count from 1970, \
-                 name them with --expires-at-column",
+                "keys expire in more than 10 years: if their times are not in seconds, give --time-unit; if a column of times to \
+                 live counts from 1970, name it with --expires-at-column",
             ),
         ];
         doubts.into_iter().filter(|(count, _)| *count > 0).try_for_each(|(count, what)| writeln!(out, "check: {count} {what}"))

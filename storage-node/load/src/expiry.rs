@@ -95,10 +95,12 @@ pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, Str
     let millis = match time(cell) {
         Time::Never => return Ok(None),
         Time::Number(number) if unit == Some(Unit::Seconds) && means_forever(number) => return Ok(None),
+        Time::Number(number) if unit.is_some() && is_never_in(number, unit) => return Ok(None),
         Time::Number(number) if unit.is_none() && number.is_finite() && number * 1_000.0 > UNMARKED_TTL_MILLIS_MAX => {
             return Err(format!(
-                "is {number}, which is more than 100 years in seconds: give its unit with --time-unit s, ms, us or ns, or use \
-                 --expires-at-column for a time since 1970"
+                "{}is more than 100 years in seconds: give its unit with --time-unit s, ms, us or ns, or use --expires-at-column for a \
+                 time since 1970",
+                is(cell)
             ));
         }
         Time::Number(number) => millis(number, unit),
@@ -112,6 +114,11 @@ pub(crate) fn ttl_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, Str
 /// Whether a time to live is too large for seconds, and no likely duration in a finer unit.
 fn means_forever(number: f64) -> bool {
     number.is_finite() && (means_never(number) || number >= 1e18)
+}
+
+/// Whether a number stands for "never". In a fine unit, some of those numbers are real times.
+fn is_never_in(number: f64, unit: Option<Unit>) -> bool {
+    means_never(number) && millis(number, unit) > UNIX_MILLIS_MAX
 }
 
 /// Whether a number is the largest integer of a type, or a row of twelve or more nines.
@@ -148,18 +155,18 @@ fn unit_in_name(column: &[u8]) -> Option<&'static str> {
 
 /// An expire time in milliseconds since the Unix epoch; none for a key that does not expire.
 pub(crate) fn unix_ms(cell: &Cell, unit: Option<Unit>) -> Result<Option<u64>, String> {
-    let is_in_seconds = matches!(unit, None | Some(Unit::Seconds));
     let millis = match time(cell) {
         Time::Never => return Ok(None),
-        Time::Number(number) if is_in_seconds && means_never(number) => return Ok(None),
+        Time::Number(number) if is_never_in(number, unit) => return Ok(None),
         // It may be a date in a form that we do not know. Such keys keep an expire time, so that the summary warns of them.
-        Time::Number(number) if is_in_seconds && is_beyond_any_date(number) => UNIX_MILLIS_MAX - 1_000.0,
+        Time::Number(number) if matches!(unit, None | Some(Unit::Seconds)) && is_beyond_any_date(number) => UNIX_MILLIS_MAX - 1_000.0,
         Time::Number(number) if unit.is_none() && number.is_finite() && number * 1_000.0 > UNIX_MILLIS_MAX => {
             let units = [(Unit::Milliseconds, "ms"), (Unit::Microseconds, "us")];
             let likely = units.iter().find(|(unit, _)| millis(number, Some(*unit)) <= UNIX_MILLIS_MAX).map_or("ns", |(_, name)| name);
             return Err(format!(
-                "is {number}, which is after the year 9999, so it is not in seconds: give its unit, as in --time-unit {likely}, which \
-                 then holds for times to live too"
+                "{}is after the year 9999, so it is not in seconds: give its unit, as in --time-unit {likely}, which then holds for \
+                 times to live too",
+                is(cell)
             ));
         }
         Time::Number(number) => millis(number, unit),
@@ -298,6 +305,10 @@ mod tests {
             }
             assert_eq!(ttl_ms(&text(written), Some(Unit::Seconds)), Ok(None), "{written}");
         }
+        let (largest, unit) = (text("9223372036854775807"), Some(Unit::Milliseconds));
+        assert_eq!((unix_ms(&largest, unit), ttl_ms(&largest, unit)), (Ok(None), Ok(None)));
+        assert!(ttl_ms(&largest, None).is_err_and(|error| error.contains("9223372036854775807")));
+        assert_eq!(unix_ms(&text("9999999999999"), unit), Ok(Some(9_999_999_999_999)));
         assert_eq!(unix_ms(&text("9999999999"), None), Ok(Some(9_999_999_999_000)));
         assert!(unix_ms(&text("1893456000000"), Some(Unit::Seconds)).is_err());
     }
