@@ -274,7 +274,10 @@ impl Archive {
             return Err("archive.kms_key_id is for SSE-KMS: set archive.encryption to Kms, or remove the key".to_owned());
         }
         if self.bucket_key.is_some() && self.encryption != Some(EncryptionKind::Kms) {
-            return Err("archive.bucket_key is for SSE-KMS: set archive.encryption to Kms, or remove the setting".to_owned());
+            return Err(
+                "archive.bucket_key is for SSE-KMS: set archive.encryption to Kms (--encryption kms), or remove the setting (--bucket-key)"
+                    .to_owned(),
+            );
         }
         if self.region.is_empty() {
             return Err("archive.region is empty: leave the key out where the store has no regions".to_owned());

@@ -110,6 +110,9 @@ impl Disk {
         };
         let tablets = RocksTabletStore::new(&data_dir.join(TABLETS_FOLDER), settings)?.within_memory(sizes.plan.limit_bytes);
         let tablets = tablets.with_compaction_rate(config.limits.compaction_bytes_per_second);
+        if let Some(bytes_per_second) = config.limits.compaction_bytes_per_second {
+            tracing::info!(bytes_per_second, "the rate of flushes and compactions is limited");
+        }
         let mut survey = Survey::take(&data_dir, &identity, &tablets)?;
         // An older build changes STORE without its copy, and leaves the mark behind too.
         survey.identity_damage = found.map_or_else(Some, |(_, damage)| damage.filter(|_| !survey.log.is_marked && !survey.log.is_new));
