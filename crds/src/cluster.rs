@@ -356,7 +356,10 @@ fn keeps_class() -> Rule {
          (has(oldSelf.spec.storage.className) && self.spec.storage.className == oldSelf.spec.storage.className)) : \
          !has(oldSelf.spec.storage.className)",
     )
-    .message("spec.storage.className cannot be changed: volumes keep their class; create a new cluster and restore into it")
+    .message(
+        "spec.storage.className cannot be changed once a volume is bound, and never removed: name the default class instead of \
+         removing it; for another class, create a new cluster and restore into it",
+    )
     .field_path(".spec.storage.className")
 }
 

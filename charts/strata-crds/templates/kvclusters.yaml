@@ -4382,7 +4382,7 @@ spec:
           message: 'spec.storage.size is below the size that the volumes have, which cannot shrink: set at least status.volumeSize'
           rule: self.spec.storage.size == oldSelf.spec.storage.size || !has(self.status) || !has(self.status.volumeSize) || !isQuantity(self.spec.storage.size) || !isQuantity(self.status.volumeSize) || quantity(self.spec.storage.size).compareTo(quantity(self.status.volumeSize)) >= 0
         - fieldPath: .spec.storage.className
-          message: 'spec.storage.className cannot be changed: volumes keep their class; create a new cluster and restore into it'
+          message: 'spec.storage.className cannot be changed once a volume is bound, and never removed: name the default class instead of removing it; for another class, create a new cluster and restore into it'
           rule: 'has(self.spec.storage.className) ? (!has(self.status) || !has(self.status.volumeSize) || (has(oldSelf.spec.storage.className) && self.spec.storage.className == oldSelf.spec.storage.className)) : !has(oldSelf.spec.storage.className)'
         - fieldPath: .spec.archive
           message: 'spec.archive cannot be added before status.addingArchive is Possible: upgrade the operator and all nodes, and wait until they respond; if these volumes had an archive before, also set spec.archive.abandon to status.incarnation'

@@ -1,4 +1,4 @@
-# refused: spec.storage.className cannot be changed: volumes keep their class; create a new cluster and restore into it
+# refused: spec.storage.className cannot be changed once a volume is bound, and never removed: name the default class instead of removing it; for another class, create a new cluster and restore into it
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster
 metadata:

@@ -33,6 +33,10 @@ fn kind(definition: &Value, out: &mut String) -> Option<()> {
         fields(part, properties, out);
         out.push('\n');
         let mut rules = Vec::new();
+        if part == "spec" {
+            // Rules that compare the spec with the name or the status stand at the root.
+            own_refusals(schema, &mut rules);
+        }
         refusals(properties, &mut rules);
         if !rules.is_empty() {
             out.push_str("The API server rejects invalid objects with these messages:\n\n");
@@ -101,8 +105,8 @@ fn flow(value: &Value) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// The messages of all rules below a schema.
-fn refusals(schema: &Value, rules: &mut Vec<String>) {
+/// The messages of the rules of a schema itself.
+fn own_refusals(schema: &Value, rules: &mut Vec<String>) {
     for rule in schema["x-kubernetes-validations"].as_sequence().into_iter().flatten() {
         if let Some(message) = rule["message"].as_str().map(cell)
             && !rules.contains(&message)
@@ -110,6 +114,11 @@ fn refusals(schema: &Value, rules: &mut Vec<String>) {
             rules.push(message);
         }
     }
+}
+
+/// The messages of all rules below a schema.
+fn refusals(schema: &Value, rules: &mut Vec<String>) {
+    own_refusals(schema, rules);
     for (_, field) in schema["properties"].as_mapping().into_iter().flatten() {
         refusals(field, rules);
     }
