@@ -1,5 +1,6 @@
 import io.lettuce.core.ClientOptions.DisconnectedBehavior;
 import io.lettuce.core.ReadFrom;
+import io.lettuce.core.RedisURI;
 import io.lettuce.core.ScanArgs;
 import io.lettuce.core.ScanIterator;
 import io.lettuce.core.cluster.ClusterClientOptions;
@@ -45,7 +46,9 @@ public class Cluster {
     }
 
     public static void main(String[] arguments) throws InterruptedException {
-        try (var client = RedisClusterClient.create("redis://127.0.0.1:" + arguments[1] + "?libraryName=Lettuce(replicas)")) {
+        var uri = RedisURI.create("redis://127.0.0.1:" + arguments[1]);
+        uri.setLibraryName("Lettuce(replicas)");
+        try (var client = RedisClusterClient.create(uri)) {
             var refresh = ClusterTopologyRefreshOptions.builder().enablePeriodicRefresh(Duration.ofSeconds(5)).enableAllAdaptiveRefreshTriggers();
             client.setOptions(ClusterClientOptions.builder()
                 .topologyRefreshOptions(refresh.build())
