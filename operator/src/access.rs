@@ -22,7 +22,7 @@ use k8s_openapi::jiff::Timestamp;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use strata_crds::{ClientTls, ErrorClass, KVCluster, Reference, SecretKeyReference, TlsMode};
-use strata_kv::acl::{UserFile, Users};
+use strata_kv::connection::acl::{UserFile, Users};
 
 /// The entry with the users, in the referenced Secret and in the mounted one.
 pub const USERS: &str = "users.acl";

@@ -8,7 +8,7 @@
 //! recovery     version(1)=129 kind(1)=7       JSON
 //! ```
 //!
-//! The first byte tells them from an entry of commands ([`strata_kv::entry`]), whose version is below 128. `hlc` repeats the last that was handed out
+//! The first byte tells them from an entry of commands ([`strata_kv::format::entry`]), whose version is below 128. `hlc` repeats the last that was handed out
 //! before: neither is a command. An agreement counts only if its number follows the last one; where two leaders proposed the same number,
 //! the first in the log wins, on every replica. A comparison's number is only its name, and nothing of it is kept in tablets.
 //!
@@ -17,7 +17,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use strata_base::{ArchiveEpoch, Epoch, Hlc, PeerId, ShardId, StoreId};
-use strata_kv::entry::Entry;
+use strata_kv::format::entry::Entry;
 use strata_node_api::Catalog;
 
 const VERSION: u8 = 129;

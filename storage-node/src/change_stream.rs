@@ -1,4 +1,4 @@
-//! The reading side of the [change stream](strata_kv::change_stream): a cursor on the client's node merges the logs of a table's shards.
+//! The reading side of the [change stream](strata_kv::format::change_stream): a cursor on the client's node merges the logs of a table's shards.
 //!
 //! ```text
 //! shard 1   ▪──▪────▪──▪┊─▪──┤ applied      from its leader's log, or from the bucket where that is cut
@@ -24,8 +24,8 @@ use strata_archive::read::history::{Found, Query};
 use strata_base::{Hlc, IncarnationId, ShardId, SlotRange};
 use strata_kv::{
     ErrorReply, StreamId,
-    change_stream::{Change, NoteKind, changes_of, end_of, hlc_before, hlc_of, read_log_call},
     command::Call,
+    format::change_stream::{Change, NoteKind, changes_of, end_of, hlc_before, hlc_of, read_log_call},
 };
 
 /// Who reads.

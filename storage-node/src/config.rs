@@ -13,7 +13,7 @@ use std::{
     path::{Path, PathBuf},
 };
 use strata_base::file_text;
-use strata_kv::settings::KEEPALIVE_SECONDS;
+use strata_kv::connection::settings::KEEPALIVE_SECONDS;
 use strata_node_api::sizing::LOG_BYTES_MIN;
 use strata_telemetry::listen::everywhere;
 

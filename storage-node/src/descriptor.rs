@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strata_archive::format::documents::Fork;
 use strata_base::{Epoch, Hlc, PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_kv::{AllCounts, Counts, record::DATABASES};
+use strata_kv::{AllCounts, Counts, format::record::DATABASES};
 use strata_node_api::{Catalog, Member, MemberRole, Recovery, SplitPoint};
 use strata_raft_group::{Configuration, Place, Standing};
 

@@ -201,7 +201,7 @@ fn no_write_is_lost_or_doubled_when_a_leader_dies_and_connections_break() -> Res
         let view = scene.cluster.until_whole().await?;
         // Not the leader of the marker, if there is another: the follower would wait for a read, and not for writes.
         let leaders: Vec<usize> = scene.cluster.shards().into_iter().filter_map(|shard| Some(view.leader(shard)?.0)).collect();
-        let spared = leaders[usize::from(strata_kv::slot::slot_of(b"strata-follow:incomplete")) * leaders.len() / 16_384];
+        let spared = leaders[usize::from(strata_kv::protocol::slot::slot_of(b"strata-follow:incomplete")) * leaders.len() / 16_384];
         let leader = leaders.into_iter().filter(|leader| *leader != spared).max().unwrap_or(spared);
         scene.cluster.stop(leader)?;
         redis.until_commands(1_000).await?;

@@ -21,7 +21,7 @@ pub fn golden_scripts(paths: &[&str], scripts: &[&File]) -> Vec<Finding> {
         let stem = command.split('/').next().unwrap_or(command);
         // What the commands share, and COMMAND's own file.
         let called = match stem {
-            "mod" | "tests" | "common" => continue,
+            "mod" | "tests" | "call" | "scripting" => continue,
             "table" => "command",
             name => name,
         };
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn good_each_command_is_called_by_a_script() {
         let script = File::new("storage-node/kv/testdata/strings.txt", "# Strings.\n> get key\n(nil)\n> COMMAND\n");
-        let paths = ["storage-node/kv/src/command/get.rs", "storage-node/kv/src/command/table.rs", "storage-node/kv/src/record.rs"];
+        let paths = ["storage-node/kv/src/command/get.rs", "storage-node/kv/src/command/table.rs", "storage-node/kv/src/format/record.rs"];
         assert_eq!(golden_scripts(&paths, &[&script]), []);
     }
 

@@ -23,11 +23,6 @@ impl File {
         Path::new(&self.path).extension().is_some_and(|found| found == extension)
     }
 
-    /// The file's name without folder and extension.
-    pub fn stem(&self) -> &str {
-        Path::new(&self.path).file_stem().and_then(|stem| stem.to_str()).unwrap_or_default()
-    }
-
     /// Whether all of the file is test code by its place: `tests/`, `tests.rs`, or the judge's own sources.
     pub fn is_test_by_place(&self) -> bool {
         let path = &self.path;

@@ -170,11 +170,14 @@ fn within(folder: &str) -> Vec<&'static File> {
 fn reference_pages_are_equal_to_their_sources() {
     let file = |path| REPOSITORY.get(path).unwrap_or_else(|| panic!("{path} is missing, and a page follows from it"));
     let definitions: Vec<&str> = within("crds/generated/").into_iter().map(|file| file.text.as_str()).collect();
+    // The rows of scripting are calls between nodes, which clients cannot name.
+    let commands: Vec<&File> =
+        within("storage-node/kv/src/command/").into_iter().filter(|file| !file.path.contains("/scripting/")).collect();
     let pages = [
-        ("commands", reference::commands(file("storage-node/kv/src/command/table.rs"), &within("storage-node/kv/src/command/"))),
+        ("commands", reference::commands(file("storage-node/kv/src/command/table.rs"), &commands)),
         ("configuration", reference::configuration(&within("storage-node/src/config"))),
         ("errors", Ok(reference::classes(file(company::SHOWN_CLASSES), file(company::STORE_CLASSES)))),
-        ("redis", reference::redis(file("storage-node/kv/src/redis_commands.rs"), &within("storage-node/kv/src/command/"))),
+        ("redis", reference::redis(file("storage-node/kv/src/command/table/redis_commands.rs"), &commands)),
         ("resources", reference::resources(&definitions)),
         ("values", reference::values(text("charts/strata/values.schema.json"), text("charts/strata/values.yaml"))),
     ];

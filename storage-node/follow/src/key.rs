@@ -3,7 +3,7 @@
 use crate::wire::Request;
 use bytes::Bytes;
 use std::fmt;
-use strata_kv::{rdb::Value, record::DATABASES};
+use strata_kv::format::{rdb::Value, record::DATABASES};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {

@@ -1,4 +1,4 @@
-//! `mirror`: carries the changes of a table to its standby, for ever. [`strata_kv::mirror`] decides; this talks to both clusters.
+//! `mirror`: carries the changes of a table to its standby, for ever. [`strata_kv::format::mirror`] decides; this talks to both clusters.
 //!
 //! It keeps no state, and ends only for wrong arguments. Whatever else holds it up is logged, and told to the standby for its status.
 
@@ -12,7 +12,7 @@ use crate::{
     wire::{Reply, Request},
 };
 use std::io::{self, ErrorKind};
-use strata_kv::mirror::{Page, Plan, ShardStatus, plan};
+use strata_kv::format::mirror::{Page, Plan, ShardStatus, plan};
 
 /// The primary is the source, and the standby the target. Their users choose the tables.
 #[derive(clap::Args)]

@@ -20,8 +20,8 @@ use bytes::Bytes;
 use std::collections::VecDeque;
 use strata_kv::{
     StreamId,
+    format::rdb::{Field, Value},
     limits::LONG_STRING_BYTES_MAX,
-    rdb::{Field, Value},
 };
 
 /// The type of a key.

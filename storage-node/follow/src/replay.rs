@@ -26,7 +26,7 @@ pub use action::Write;
 use action::{Action, Expiry, action_of};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use strata_kv::{rdb::Value, slot::slot_of};
+use strata_kv::{format::rdb::Value, protocol::slot::slot_of};
 use trusted::Trusted;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -116,7 +116,7 @@ impl Replay {
                 self.stale.extend(self.ahead.keys().filter(|key| is_flushed(key)).cloned());
                 self.left_out.retain(|key, _| !is_flushed(key));
                 self.left_out_version += 1;
-                let is_on_target = request.database < strata_kv::record::DATABASES.into();
+                let is_on_target = request.database < strata_kv::format::record::DATABASES.into();
                 batch.flush = if is_all { Some(request.on(0)) } else { is_on_target.then_some(request) };
             }
             Action::Libraries => batch.changes_libraries = true,

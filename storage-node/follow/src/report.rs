@@ -18,10 +18,12 @@ use clap::Args;
 use std::collections::BTreeMap;
 use strata_kv::{
     Layout,
-    command::{self, Keys, Run, Spec, Split},
+    command::{
+        self, Keys, Run, Spec, Split,
+        table::redis_commands::{DIFFERENT, MISSING},
+    },
     limits::KEY_BYTES_MAX,
-    redis_commands::{DIFFERENT, MISSING},
-    tiering::FRAME_BYTES_MAX,
+    upkeep::tiering::FRAME_BYTES_MAX,
 };
 
 const TYPES: &[&str] = &["string", "list", "set", "zset", "hash", "stream"];

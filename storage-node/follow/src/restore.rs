@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 use strata_kv::{
     StreamId,
-    rdb::{self, Stream, Value},
+    format::rdb::{self, Stream, Value},
 };
 
 pub fn requests(key: &Key, content: &Content, is_for_strata: bool) -> Vec<Request> {

@@ -16,7 +16,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, ErrorKind},
 };
-use strata_kv::record::DATABASES;
+use strata_kv::format::record::DATABASES;
 
 /// The lines of a reply to INFO.
 pub type Info = BTreeMap<String, String>;
@@ -230,7 +230,7 @@ impl Server {
         let (replies, mut contents, mut bytes) = (self.ask_all(&requests)?, Vec::with_capacity(keys.len()), 0);
         for (key, replies) in keys.iter().zip(replies.chunks(each)) {
             let content = self.content_of(key, replies)?;
-            let length = if let Content::Present(strata_kv::rdb::Value::String(string), _) = &content { string.len() } else { 0 };
+            let length = if let Content::Present(strata_kv::format::rdb::Value::String(string), _) = &content { string.len() } else { 0 };
             if bytes + length > PAGE_STRING_BYTES_MAX {
                 contents.push(Content::Unsupported("too many long strings at once".to_owned()));
             } else {

@@ -8,7 +8,7 @@ use crate::{
     wire::{Reply, Request},
 };
 use std::collections::BTreeMap;
-use strata_kv::slot::slot_of;
+use strata_kv::protocol::slot::slot_of;
 
 pub struct Source {
     pub primaries: Vec<Server>,

@@ -6,8 +6,12 @@
 //! has the rows of its subcommands in its file, each with its own arity and evaluation: [`parse`] finds them.
 
 use crate::{
-    ErrorReply, Failure, ReadError, Reply, View, acl::Rights, error::shown, limits, number, record::Keyspace, session::ConnectionCommand,
-    slot, wrappers,
+    ErrorReply, Failure, ReadError, Reply, View,
+    command::call::wrappers,
+    connection::{acl::Rights, session::ConnectionCommand},
+    format::record::Keyspace,
+    limits,
+    protocol::{error::shown, number, slot},
 };
 use bytes::Bytes;
 use std::sync::{Arc, LazyLock};
@@ -15,6 +19,10 @@ use strata_base::{
     SLOT_COUNT,
     planted::{Mistake, planted},
 };
+
+pub mod call;
+pub mod scripting;
+pub mod table;
 
 mod acl;
 mod append;
@@ -205,7 +213,6 @@ mod substr;
 mod sunion;
 mod sunionstore;
 mod sunsubscribe;
-mod table;
 pub(crate) mod time;
 mod touch;
 mod ttl;
@@ -268,8 +275,8 @@ mod zscore;
 mod zunion;
 mod zunionstore;
 
-pub use crate::places::{Further, Keys};
-use crate::waiting;
+pub use crate::command::call::places::{Further, Keys};
+use crate::command::call::waiting;
 pub use table::TABLE;
 pub(crate) use table::find;
 
@@ -324,9 +331,9 @@ pub enum Run {
     UntilArchived(Evaluate),
     /// One shard drawn at random, and the others in turn while the reply is no value.
     AnyShard(Evaluate),
-    /// The shard of its keys; the connection remembers the reply, as [`Session::watch`](crate::session::Session::watch) says.
+    /// The shard of its keys; the connection remembers the reply, as [`Session::watch`](crate::connection::session::Session::watch) says.
     Watch(Evaluate),
-    /// The transaction of the connection, as [`Session::execute`](crate::session::Session::execute) says.
+    /// The transaction of the connection, as [`Session::execute`](crate::connection::session::Session::execute) says.
     Exec,
     /// The node that the connection is with, by reads of any shards: see [`hop::Hop`].
     Hop,

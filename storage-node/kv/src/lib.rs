@@ -56,61 +56,21 @@
 //!
 //! Not done here, and why: tables. Each has shards of its own, so evaluation never sees more than one.
 
-pub mod acl;
-pub mod change_stream;
-pub mod changes;
 pub mod command;
-mod counts;
-mod draw;
-mod effect;
-pub mod entry;
-mod error;
-pub mod expiry;
-mod float;
-mod geo;
-mod glob;
-mod hyperloglog;
-mod key_specs;
+pub mod connection;
+pub mod format;
 pub mod limits;
-pub mod mirror;
-pub mod notifications;
-mod number;
-mod overlay;
-mod places;
-pub mod pubsub;
-mod random;
-mod ranges;
-pub mod rdb;
-pub mod record;
-pub mod redis_commands;
-pub mod reply_codec;
-pub mod resp;
-mod rows;
-pub mod script;
-pub mod session;
-pub mod settings;
-pub mod shared;
-pub mod slot;
-pub mod split;
-pub mod staging;
-pub mod statistics;
-mod stream_id;
+pub mod protocol;
 pub mod testing;
-pub mod tiering;
-pub mod tracking;
-pub mod transaction;
-pub mod trim;
-mod view;
-pub mod waiting;
-pub mod watches;
-mod wrappers;
+pub mod upkeep;
+pub mod view;
 
-pub use counts::{AllCounts, Counts};
-pub use effect::{Effect, Family, RequestId};
-pub use error::{ErrorReply, Failure, ReadError};
-pub use overlay::{Layered, Overlay, Read, Round, Visitor};
-pub use resp::{Protocol, Reply};
-pub use stream_id::StreamId;
+pub use format::counts::{AllCounts, Counts};
+pub use format::effect::{Effect, Family, RequestId};
+pub use protocol::error::{ErrorReply, Failure, ReadError};
+pub use protocol::resp::{Protocol, Reply};
+pub use protocol::stream_id::StreamId;
+pub use view::overlay::{Layered, Overlay, Read, Round, Visitor};
 pub use view::{
     Evaluation, Facts, Field, FieldVisitor, ItemVisitor, KeyVisitor, Layout, LocalNode, Lookups, MemberVisitor, Members, NameCut,
     PartVisitor, Position, SetVisitor, Side, Span, SparseString, ValueVisitor, View,

@@ -2,14 +2,18 @@
 
 use crate::{
     Effect, ErrorReply, Family, Read, ReadError, Reply,
-    acl::Users,
-    command::{self, Call, Run},
-    overlay::Visitor,
-    pubsub::{Listeners, Publication},
-    script::{self, Scripts},
-    session::{ClusterView, Node, NodeFacts, QUEUED, Session},
-    settings::Settings,
-    statistics::Statistics,
+    command::{
+        self, Call, Run,
+        scripting::{self, Scripts},
+    },
+    connection::{
+        acl::Users,
+        pubsub::{Listeners, Publication},
+        session::{ClusterView, Node, NodeFacts, QUEUED, Session},
+        settings::Settings,
+        statistics::Statistics,
+    },
+    view::overlay::Visitor,
 };
 use bytes::Bytes;
 use std::{
@@ -215,7 +219,7 @@ impl Node for FixedNode {
         self.scripts.lock().expect("nobody panics with it").find(hash)
     }
 
-    fn running_scripts(&self) -> Vec<script::RunningScript> {
+    fn running_scripts(&self) -> Vec<scripting::RunningScript> {
         Vec::new()
     }
 
@@ -233,16 +237,16 @@ pub fn answer(
     let mut call = command::parse(arguments).inspect_err(|_| session.refuse())?;
     session.admit(&mut call, &node.users(), node).inspect_err(|_| session.refuse())?;
     let Some(call) = session.take(call)? else { return Ok(QUEUED) };
-    let mut call = script::resolve(call, node);
-    if script::needs_libraries(&call) {
-        call = script::with_libraries(call, &evaluate(&script::libraries_call())?);
+    let mut call = scripting::resolve(call, node);
+    if scripting::needs_libraries(&call) {
+        call = scripting::with_libraries(call, &evaluate(&scripting::libraries_call())?);
     }
     match call.spec.run {
         Run::Connection(_) => Ok(call.answer(session, node)),
         Run::Exec => {
             let mut execution = session.execute(node)?.with_scripts(node);
             if execution.needs_libraries() {
-                execution = execution.with_libraries(&evaluate(&script::libraries_call())?);
+                execution = execution.with_libraries(&evaluate(&scripting::libraries_call())?);
             }
             let reply = execution.for_shard().map(|call| evaluate(&call)).transpose()?;
             Ok(execution.finish(reply, session, node))

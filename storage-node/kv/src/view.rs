@@ -2,26 +2,27 @@
 
 use crate::{
     Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError,
-    acl::Rights,
-    change_stream::NoteKind,
     command::{Call, waitarchived::LogArchived},
-    expiry::Budget,
+    connection::{acl::Rights, pubsub::Publication},
+    format::{
+        change_stream::NoteKind,
+        record::{self, Body, Due, Head, Keyspace, Payload, Prefix, Record},
+    },
     limits,
-    notifications::{self, Class, Notice, Written},
-    overlay,
-    pubsub::Publication,
-    random::Stream,
-    record::{self, Body, Due, Head, Keyspace, Payload, Prefix, Record},
-    slot,
-    staging::Staging,
+    protocol::slot,
+    upkeep::expiry::Budget,
 };
 use bytes::Bytes;
+use notifications::{Class, Notice, Written};
+use random::Stream;
+use staging::Staging;
 use std::{cell::Cell, ops::ControlFlow, sync::Arc};
 use strata_base::{
     FeatureLevel, Hlc, SlotRange, TableId,
     planted::{Mistake, planted},
 };
 
+pub(crate) mod draw;
 mod elements;
 mod expiring;
 mod facts;
@@ -38,6 +39,10 @@ mod memory;
 mod mirrored;
 mod notes;
 mod notices;
+pub mod notifications;
+pub(crate) mod overlay;
+pub(crate) mod random;
+pub(crate) mod ranges;
 mod renewal;
 mod runs;
 mod sets;
@@ -47,6 +52,7 @@ mod sorted_sets;
 mod spans;
 mod sparse;
 mod staged;
+pub mod staging;
 mod stale;
 mod streams;
 mod strings;
@@ -94,8 +100,8 @@ pub struct View<'a> {
     waits: bool,
     /// The instructions that its scripts have taken.
     pub(crate) script_steps: u64,
-    pub(crate) script_memory: crate::script::MemoryUse,
-    pub(crate) script_time: crate::script::ScriptTime,
+    pub(crate) script_memory: crate::command::scripting::MemoryUse,
+    pub(crate) script_time: crate::command::scripting::ScriptTime,
     used: Vec<Bytes>,
     /// Keys that the call under evaluation wrote, where somebody wants to hear of it.
     written: Vec<Written>,
@@ -296,7 +302,7 @@ impl<'a> View<'a> {
     }
 
     /// Set while the node refuses commands that may add data.
-    pub(crate) fn shortage(&self) -> Option<&'static crate::script::Shortage> {
+    pub(crate) fn shortage(&self) -> Option<&'static crate::command::scripting::Shortage> {
         self.facts.shortage
     }
 
@@ -326,11 +332,11 @@ impl<'a> View<'a> {
     }
 
     /// What a script may take here. Where the budget is a brief one, it may take more elsewhere.
-    pub(crate) fn script_budget(&self) -> crate::script::ScriptBudget {
+    pub(crate) fn script_budget(&self) -> crate::command::scripting::ScriptBudget {
         let max = self.facts.script_steps_max.min(limits::SCRIPT_STEPS_MAX);
         let steps = max.saturating_sub(self.script_steps);
         let Facts { script_clock: clock, is_prefetch, node, .. } = self.facts;
-        crate::script::ScriptBudget {
+        crate::command::scripting::ScriptBudget {
             steps,
             clock,
             is_brief: max < limits::SCRIPT_STEPS_MAX,

@@ -12,12 +12,14 @@ use strata_base::{FeatureLevel, Hlc, SlotRange};
 use strata_kv::{
     Effect, ErrorReply, Facts, Overlay, Protocol, Reply, View,
     command::{self, Call, Run},
-    notifications::Notifications,
-    pubsub::Publication,
-    record::Keyspace,
-    resp::RequestReader,
-    session::{Port, Session},
+    connection::{
+        pubsub::Publication,
+        session::{Port, Session},
+    },
+    format::record::Keyspace,
+    protocol::resp::RequestReader,
     testing::{FixedNode, MapStore, answer},
+    view::notifications::Notifications,
 };
 use stream::{Random, Requests};
 

@@ -7,12 +7,14 @@ use strata_base::Hlc;
 use strata_golden::{check_fixture, fixture, hex, unhex};
 use strata_kv::{
     Effect, Family,
-    entry::Entry,
-    rdb::{self, Dumped},
-    record::{self, Body, Due, Elements, Kind, Payload, Prefix, Record, StreamState, Stub},
-    script::Library,
+    command::scripting::Library,
+    format::{
+        entry::Entry,
+        rdb::{self, Dumped},
+        record::{self, Body, Due, Elements, Kind, Payload, Prefix, Record, StreamState, Stub},
+    },
     testing::MapStore,
-    tiering::{Frame, Segment, name_origins},
+    upkeep::tiering::{Frame, Segment, name_origins},
 };
 
 /// Encoding and meaning of every line of a fixture.
@@ -74,7 +76,7 @@ fn meaning_of_effect(effect: &Effect) -> String {
             id.batch,
             id.number,
             id.sent_ms,
-            strata_kv::reply_codec::replay(reply.clone())
+            strata_kv::protocol::reply_codec::replay(reply.clone())
         ),
         Effect::Put { family, key, value } => format!("put {family:?} {} {}", quoted(key), quoted(value)),
         Effect::Delete { family, key } => format!("delete {family:?} {}", quoted(key)),
@@ -188,7 +190,7 @@ fn unquoted(text: &str) -> Vec<u8> {
 
 #[test]
 fn messages_of_mirrors_and_states_of_streams() {
-    use strata_kv::mirror::{Batch, ReadRequest, ShardStatus};
+    use strata_kv::format::mirror::{Batch, ReadRequest, ShardStatus};
     strata_golden::check_fixture(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/format/v2/mirror.txt"), |line| {
         let (kind, bytes) = line.split_once(':').map(|(kind, hex)| (kind, Bytes::from(unhex(hex)))).expect("a line names its kind");
         let (meaning, encoded) = match kind {

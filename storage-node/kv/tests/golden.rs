@@ -30,13 +30,17 @@ use bytes::{Bytes, BytesMut};
 use std::{fmt::Write, ops::ControlFlow, sync::Arc, time::Duration};
 use strata_base::{FeatureLevel, Hlc, SlotRange, StoreId};
 use strata_kv::{
-    Counts, Effect, ErrorReply, Facts, Family, Layout, Overlay, Protocol, Read, Reply, View, command, expiry, limits,
-    pubsub::Kind,
-    record,
-    resp::RequestReader,
-    session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Port, Session, node_id},
-    statistics::Finished,
+    Counts, Effect, ErrorReply, Facts, Family, Layout, Overlay, Protocol, Read, Reply, View, command,
+    connection::{
+        pubsub::Kind,
+        session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Port, Session, node_id},
+        statistics::Finished,
+    },
+    format::record,
+    limits,
+    protocol::resp::RequestReader,
     testing::{FixedNode, MapStore, answer},
+    upkeep::expiry,
 };
 
 /// A shard, a node and a connection as a script sees them.

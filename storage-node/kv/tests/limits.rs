@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use strata_base::{FeatureLevel, Hlc};
-use strata_kv::{Effect, ErrorReply, Facts, Family, Overlay, Reply, View, command, expiry, limits, testing::MapStore};
+use strata_kv::{Effect, ErrorReply, Facts, Family, Overlay, Reply, View, command, limits, testing::MapStore, upkeep::expiry};
 
 /// A shard whose commands are applied at once.
 #[derive(Default)]

@@ -5,8 +5,9 @@ use proptest::{collection::vec, prelude::*};
 use std::{cell::Cell, collections::VecDeque, ops::ControlFlow};
 use strata_base::{FeatureLevel, Hlc};
 use strata_kv::{
-    Effect, ErrorReply, Facts, Family, Layout, Overlay, Read, ReadError, Reply, View, Visitor, command, limits,
-    record::{Body, Elements, Prefix, Record, meta_key},
+    Effect, ErrorReply, Facts, Family, Layout, Overlay, Read, ReadError, Reply, View, Visitor, command,
+    format::record::{Body, Elements, Prefix, Record, meta_key},
+    limits,
     testing::MapStore,
 };
 

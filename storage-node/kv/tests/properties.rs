@@ -9,18 +9,21 @@ use std::{
 };
 use strata_base::{FeatureLevel, Hlc, SlotRange};
 use strata_kv::{
-    Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, command,
-    command::Run,
-    entry::Entry,
-    expiry,
-    record::{
-        self, Body, Chunks, Collection, DATABASES, Due, Elements, Expiring, Head, Keyspace, Kind, Packed, Payload, Prefix, Record,
-        StreamState, Stub,
+    Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View,
+    command::{self, Run},
+    format::{
+        entry::Entry,
+        record::{
+            self, Body, Chunks, Collection, DATABASES, Due, Elements, Expiring, Head, Keyspace, Kind, Packed, Payload, Prefix, Record,
+            StreamState, Stub,
+        },
     },
-    resp::RequestReader,
-    slot,
+    protocol::{resp::RequestReader, slot},
     testing::MapStore,
-    tiering::{self, Found, Frame, Search, Segment, Uploaded, Wanted, WithFrames},
+    upkeep::{
+        expiry,
+        tiering::{self, Found, Frame, Search, Segment, Uploaded, Wanted, WithFrames},
+    },
 };
 use stream::{Random, Requests};
 

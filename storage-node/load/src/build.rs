@@ -41,7 +41,7 @@ use strata_archive::{
 };
 use strata_base::{Epoch, FeatureLevel, IncarnationId, ShardId, SlotRange, TableId};
 use strata_engine::tablet::{RocksSettings, RocksTabletStore};
-use strata_kv::record::{self, Keyspace};
+use strata_kv::format::record::{self, Keyspace};
 use strata_node::{
     cli::{
         bucket_arguments::{BucketArguments, NoBucket},

@@ -6,7 +6,7 @@
 use crate::row::{InputError, Place, Row, Value, shown};
 use bytes::Bytes;
 use std::{collections::BTreeMap, io::Read};
-use strata_kv::rdb;
+use strata_kv::format::rdb;
 use strata_rdb::{Item, Reader};
 
 /// The length of the hexadecimal mark that ends a diskless transfer. `redis-cli --rdb` cuts it off a file, but cannot cut it off a pipe.

@@ -100,7 +100,7 @@ fn last_of_each(changes: Vec<TabletChange>) -> Vec<(TabletFamily, Bytes, Bytes)>
 mod tests {
     use super::*;
     use crate::rdb::{Options, Rows};
-    use strata_kv::record::split_due_key;
+    use strata_kv::format::record::split_due_key;
 
     #[test]
     fn a_field_of_a_file_is_due_at_its_expire_time_or_left_out() {

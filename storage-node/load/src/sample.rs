@@ -3,7 +3,7 @@
 use crate::row::{Row, Value, shown};
 use bytes::Bytes;
 use strata_base::rfc3339;
-use strata_kv::rdb::{self, Dumped};
+use strata_kv::format::rdb::{self, Dumped};
 
 /// Maximum number of fields, members or elements that are shown of a value.
 const ELEMENTS_MAX: usize = 8;

@@ -17,7 +17,7 @@ use std::{
 use strata_archive::write::checkpoint::LocalFile;
 use strata_base::{FeatureLevel, Hlc, ShardId, SlotRange};
 use strata_engine::tablet::{RocksTabletStore, Tablet, TabletChange, TabletFamily};
-use strata_kv::{AllCounts, record};
+use strata_kv::{AllCounts, format::record};
 use strata_node::descriptor::{APPLIED_KEY, Applied};
 use strata_raft_group::Start;
 

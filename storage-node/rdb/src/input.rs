@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use crc::{Digest, Table};
 use std::io::Read;
-use strata_kv::rdb::{CHECKSUM, Head, Source};
+use strata_kv::format::rdb::{CHECKSUM, Head, Source};
 
 /// The most bytes that are read before it is seen whether they are there.
 const PIECE_BYTES: u64 = 64 << 10;

@@ -8,7 +8,7 @@
 //! - Memory is allocated as bytes arrive, never for a length that the file claims. One value is in memory at a time.
 //! - Nothing is read beyond the checksum: on a replication link the commands follow there.
 //!
-//! The format is that of Redis's `rdb.h` and `rdb.c`. Values are decoded by [`strata_kv::rdb`].
+//! The format is that of Redis's `rdb.h` and `rdb.c`. Values are decoded by [`strata_kv::format::rdb`].
 //!
 //! ```
 //! use strata_rdb::{Item, Reader};
@@ -26,7 +26,7 @@ mod support;
 use bytes::Bytes;
 use input::Input;
 use std::io::Read;
-use strata_kv::rdb::{self, CHECKSUM, Field, Source, VERSION_MAX, Value, kind};
+use strata_kv::format::rdb::{self, CHECKSUM, Field, Source, VERSION_MAX, Value, kind};
 pub use support::{TOO_LONG, shown, supported};
 
 /// The version of Valkey 9, which numbers versions and new types apart from Redis.

@@ -1,9 +1,11 @@
 //! Which keys of a Redis fit into Strata.
 
 use strata_kv::{
+    format::{
+        rdb::{Stream, Value},
+        record::DATABASES,
+    },
     limits::{ELEMENT_BYTES_MAX, FIELD_BYTES_MAX, KEY_BYTES_MAX, LONG_STRING_BYTES_MAX},
-    rdb::{Stream, Value},
-    record::DATABASES,
 };
 
 const _: () = assert!(

@@ -19,7 +19,7 @@ use strata_engine::{
     EngineError,
     tablet::{Tablet, TabletFamily},
 };
-use strata_kv::{Effect, Family, record, tiering::Segment};
+use strata_kv::{Effect, Family, format::record, upkeep::tiering::Segment};
 
 /// Reads them.
 pub const DECODER: RowDecoder = RowDecoder { hlc_of, of_entry, of_frame };

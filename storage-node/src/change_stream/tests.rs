@@ -2,7 +2,10 @@
 
 use super::*;
 use strata_base::{Epoch, TableId};
-use strata_kv::{Effect, change_stream::Note, entry::Entry};
+use strata_kv::{
+    Effect,
+    format::{change_stream::Note, entry::Entry},
+};
 
 fn flush(slots: SlotRange, millis: u64) -> Bytes {
     let (hlc, kind) = (Hlc::from_millis(millis), NoteKind::Flush { database: None, slots });

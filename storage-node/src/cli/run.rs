@@ -54,7 +54,7 @@ use std::{
 use strata_archive::{Place, format::layout::Layout, limits::PART_BYTES, shares::Shares, write::log::WhenFull};
 use strata_base::StoreId;
 use strata_engine::tablet::RocksTabletStore;
-use strata_kv::{session::Port, settings::Settings, statistics::Statistics};
+use strata_kv::connection::{session::Port, settings::Settings, statistics::Statistics};
 use strata_telemetry::{self as telemetry, LogFormat, Telemetry, Traces};
 use tokio::{
     net::TcpListener,
@@ -89,7 +89,7 @@ pub fn run(config: Config, config_file: &Path) -> Result<(), Failure> {
 /// For a runtime whose threads can run scripts.
 pub(crate) fn runtime_builder() -> Builder {
     let mut builder = Builder::new_multi_thread();
-    builder.thread_stack_size(strata_kv::script::STACK_BYTES).enable_all();
+    builder.thread_stack_size(strata_kv::command::scripting::STACK_BYTES).enable_all();
     builder
 }
 

@@ -19,7 +19,10 @@ use strata_engine::{
     log::{LogBatch, LogState, LogStore, RaftEngineLogStore, ReplicaBatch},
     tablet::{RocksSettings, RocksTabletStore, Tablet, TabletChange, TabletFamily, TabletStore},
 };
-use strata_kv::{AllCounts, Counts, Effect, Family, entry::Entry, record};
+use strata_kv::{
+    AllCounts, Counts, Effect, Family,
+    format::{entry::Entry, record},
+};
 use strata_node_api::{Member, MemberRole};
 use strata_raft_group::{EntryKind, HardState, LogEntry as RaftEntry};
 

@@ -10,7 +10,7 @@ use crate::{
 use bytes::{Bytes, BytesMut};
 use prost::Message;
 use strata_golden::{check_fixture, hex, unhex};
-use strata_kv::reply_codec;
+use strata_kv::protocol::reply_codec;
 
 /// A message of the protocol, which this build writes with the same bytes.
 fn message<M: Message + Default>(encoding: &str) -> M {

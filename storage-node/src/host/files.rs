@@ -20,7 +20,7 @@ use strata_archive::{
 };
 use strata_base::{ShardId, SlotRange};
 use strata_engine::tablet::{Supply, Tablet, TabletChange, TabletDigest, TabletFamily, TabletMoment};
-use strata_kv::trim::{self, ForeignKeys};
+use strata_kv::upkeep::trim::{self, ForeignKeys};
 
 /// Work with files, in the order given; digests end when they end.
 pub enum FilesWork {

@@ -47,7 +47,7 @@ pub struct HostSettings {
     /// Likewise for a write.
     pub write_records_at_once: usize,
     /// Ends scripts whose instructions are few and slow, and long rounds of evaluation; none in simulations.
-    pub script_clock: Option<strata_kv::script::CpuClock>,
+    pub script_clock: Option<strata_kv::command::scripting::CpuClock>,
     /// Answers INFO for scripts, and counts for it; none in simulations.
     pub node: Option<&'static dyn strata_kv::LocalNode>,
     /// Its failure domain.

@@ -12,10 +12,12 @@ use strata_base::Hlc;
 use strata_kv::{
     ErrorReply, Overlay, Protocol, Reply, View,
     command::{self, Call},
-    entry::Entry,
-    reply_codec,
-    resp::{ProtocolError, RequestReader},
-    session::{Port, Session},
+    connection::session::{Port, Session},
+    format::entry::Entry,
+    protocol::{
+        reply_codec,
+        resp::{ProtocolError, RequestReader},
+    },
     testing::{FixedNode, MapStore, answer},
 };
 use strata_node::shell::peer::forward;
@@ -23,7 +25,7 @@ use strata_node::shell::peer::forward;
 pub(super) const RESP_REQUESTS: Target = Target {
     name: "resp_requests",
     from: "clients, before they have authenticated",
-    sources: &["storage-node/kv/src/resp.rs", "storage-node/kv/src/number.rs"],
+    sources: &["storage-node/kv/src/protocol/resp.rs", "storage-node/kv/src/protocol/number.rs"],
     play: resp_requests,
     samples: requests,
 };
@@ -33,7 +35,7 @@ pub(super) const COMMANDS: Target = Target {
     from: "clients, and other nodes that forward for them: arguments, up to their evaluation",
     sources: &[
         "storage-node/kv/src/command.rs",
-        "storage-node/kv/src/split.rs",
+        "storage-node/kv/src/command/call/split.rs",
         "storage-node/kv/src/command/bitfield.rs",
         "storage-node/kv/src/command/client/tracking.rs",
         "storage-node/kv/src/command/delex.rs",
@@ -44,9 +46,9 @@ pub(super) const COMMANDS: Target = Target {
         "storage-node/kv/src/command/xread.rs",
         "storage-node/kv/src/command/zrange.rs",
         "storage-node/kv/src/command/zunion.rs",
-        "storage-node/kv/src/hyperloglog.rs",
-        "storage-node/kv/src/stream_id.rs",
-        "storage-node/kv/src/wrappers.rs",
+        "storage-node/kv/src/format/hyperloglog.rs",
+        "storage-node/kv/src/protocol/stream_id.rs",
+        "storage-node/kv/src/command/call/wrappers.rs",
     ],
     play: commands,
     samples: pipelines,
@@ -55,7 +57,7 @@ pub(super) const COMMANDS: Target = Target {
 pub(super) const REPLIES: Target = Target {
     name: "replies",
     from: "other nodes that lead",
-    sources: &["storage-node/kv/src/reply_codec.rs"],
+    sources: &["storage-node/kv/src/protocol/reply_codec.rs"],
     play: replies,
     samples: reply_samples,
 };

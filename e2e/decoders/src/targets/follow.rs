@@ -9,10 +9,11 @@ use crate::{
 use bytes::Bytes;
 use strata_base::{FeatureLevel, Hlc, SlotRange, StreamRole};
 use strata_kv::{
-    Facts, Overlay, StreamId, View,
-    change_stream::{self, Position, State, Wanted},
-    command,
-    mirror::{Batch, Page, ReadRequest, ShardStatus},
+    Facts, Overlay, StreamId, View, command,
+    format::{
+        change_stream::{self, Position, State, Wanted},
+        mirror::{Batch, Page, ReadRequest, ShardStatus},
+    },
     testing::MapStore,
 };
 use strata_node::change_stream::Question;
@@ -29,9 +30,9 @@ pub(super) const MIRROR_MESSAGES: Target = Target {
     name: "mirror_messages",
     from: "a mirror, or the clusters on both sides of it",
     sources: &[
-        "storage-node/kv/src/mirror/wire.rs",
-        "storage-node/kv/src/change_stream/note.rs",
-        "storage-node/kv/src/change_stream/state.rs",
+        "storage-node/kv/src/format/mirror/wire.rs",
+        "storage-node/kv/src/format/change_stream/note.rs",
+        "storage-node/kv/src/format/change_stream/state.rs",
         "storage-node/src/change_stream/question.rs",
     ],
     play: |bytes| match bytes {

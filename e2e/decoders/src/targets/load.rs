@@ -81,8 +81,8 @@ pub(super) const RDB_FILES: Target = Target {
         "storage-node/load/src/rdb.rs",
         "storage-node/rdb/src/lib.rs",
         "storage-node/rdb/src/input.rs",
-        "storage-node/kv/src/rdb.rs",
-        "storage-node/kv/src/rdb/packed.rs",
+        "storage-node/kv/src/format/rdb.rs",
+        "storage-node/kv/src/format/rdb/packed.rs",
     ],
     play: |bytes| {
         let options = Options { database: Some(0), skips_unsupported: true };

@@ -12,10 +12,12 @@ use strata_base::{Hlc, PeerId, StoreId};
 use strata_engine::log::{StoredEntry, stored};
 use strata_kv::{
     AllCounts, Effect, Family,
-    entry::Entry,
-    record::{self, Body, Chunks, Collection, Due, Elements, Head, Kind, Packed, Prefix, Record, Stub},
-    slot,
-    tiering::{Frame, Segment},
+    format::{
+        entry::Entry,
+        record::{self, Body, Chunks, Collection, Due, Elements, Head, Kind, Packed, Prefix, Record, Stub},
+    },
+    protocol::slot,
+    upkeep::tiering::{Frame, Segment},
 };
 use strata_node::{
     agreement::{Agreement, AgreementKind, Comparison, LogEntry, RecoveryEntry, SplitEntry},
@@ -29,11 +31,11 @@ pub(super) const RECORDS: Target = Target {
     name: "records",
     from: "a tablet's files",
     sources: &[
-        "storage-node/kv/src/record.rs",
-        "storage-node/kv/src/record/marks.rs",
-        "storage-node/kv/src/record/packed.rs",
-        "storage-node/kv/src/record/stale.rs",
-        "storage-node/kv/src/record/streams.rs",
+        "storage-node/kv/src/format/record.rs",
+        "storage-node/kv/src/format/record/marks.rs",
+        "storage-node/kv/src/format/record/packed.rs",
+        "storage-node/kv/src/format/record/stale.rs",
+        "storage-node/kv/src/format/record/streams.rs",
     ],
     play: records,
     samples: record_samples,
@@ -42,7 +44,7 @@ pub(super) const RECORDS: Target = Target {
 pub(super) const KEYS: Target = Target {
     name: "keys",
     from: "a tablet's files, and clients",
-    sources: &["storage-node/kv/src/record/keys.rs", "storage-node/kv/src/record/side.rs"],
+    sources: &["storage-node/kv/src/format/record/keys.rs", "storage-node/kv/src/format/record/side.rs"],
     play: keys,
     samples: key_samples,
 };
@@ -50,7 +52,7 @@ pub(super) const KEYS: Target = Target {
 pub(super) const FROZEN_VALUES: Target = Target {
     name: "frozen_values",
     from: "a tablet's files, and segments in a bucket",
-    sources: &["storage-node/kv/src/tiering.rs"],
+    sources: &["storage-node/kv/src/upkeep/tiering.rs"],
     play: frozen_values,
     samples: frozen_samples,
 };
@@ -58,7 +60,7 @@ pub(super) const FROZEN_VALUES: Target = Target {
 pub(super) const LOG_ENTRIES: Target = Target {
     name: "log_entries",
     from: "the log of a shard: other nodes, the disk and the bucket",
-    sources: &["storage-node/kv/src/entry.rs", "storage-node/src/agreement.rs"],
+    sources: &["storage-node/kv/src/format/entry.rs", "storage-node/src/agreement.rs"],
     play: log_entries,
     samples: entry_samples,
 };

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 use strata_archive::{Cut, format::layout::LifeId};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_kv::{Reply, pubsub::Publication};
+use strata_kv::{Reply, connection::pubsub::Publication};
 use strata_node::{
     clock::{ClusterClock, Moment},
     host::{HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
@@ -45,7 +45,11 @@ pub(super) const MAP_NOTICES: Target = Target {
 pub(super) const FORWARD_REQUESTS: Target = Target {
     name: "forward_requests",
     from: "other nodes",
-    sources: &["storage-node/src/shell/peer/forward.rs", "storage-node/kv/src/acl/rights.rs", "storage-node/kv/src/acl/selector.rs"],
+    sources: &[
+        "storage-node/src/shell/peer/forward.rs",
+        "storage-node/kv/src/connection/acl/rights.rs",
+        "storage-node/kv/src/connection/acl/selector.rs",
+    ],
     play: forward_requests,
     samples: forward_request_samples,
 };
@@ -108,7 +112,7 @@ fn forward_requests(bytes: &[u8]) -> Verdict {
     let again = ForwardRequest::decode(&request.encode_to_vec()[..]);
     assert_eq!(again.ok().as_ref(), Some(&request));
     // A refusal is an answer, too.
-    let _ = request.rights.map(|rights| strata_kv::acl::Rights::decode(&rights));
+    let _ = request.rights.map(|rights| strata_kv::connection::acl::Rights::decode(&rights));
     let _ = forward::call_of(request.arguments, request.database);
     Verdict::Taken
 }

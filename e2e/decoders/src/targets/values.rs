@@ -9,10 +9,10 @@ use crate::{
 use bytes::Bytes;
 use crc::{CRC_64_REDIS, Crc};
 use strata_kv::{
-    acl::{UserFile, Users},
-    notifications::Notifications,
-    rdb::{self, Dumped, Value},
-    script::{Library, LibraryFunction, payload},
+    command::scripting::{Library, LibraryFunction, payload},
+    connection::acl::{UserFile, Users},
+    format::rdb::{self, Dumped, Value},
+    view::notifications::Notifications,
 };
 
 /// What a value may take for each of its bytes: a byte of compressed strings becomes up to ninety, and two bytes of a packed collection an element of its own.
@@ -32,7 +32,7 @@ fn without_end(payload: &[u8]) -> Vec<u8> {
 pub(super) const DUMPED_VALUES: Target = Target {
     name: "dumped_values",
     from: "clients that RESTORE",
-    sources: &["storage-node/kv/src/rdb/dumped.rs", "storage-node/kv/src/rdb/streams.rs"],
+    sources: &["storage-node/kv/src/format/rdb/dumped.rs", "storage-node/kv/src/format/rdb/streams.rs"],
     play: |bytes| {
         let payload = with_end(bytes);
         let read = || Dumped::open(&payload, 1 << 20).and_then(|mut payload| payload.read().ok());
@@ -54,7 +54,7 @@ pub(super) const DUMPED_VALUES: Target = Target {
 pub(super) const LIBRARIES: Target = Target {
     name: "libraries",
     from: "clients that load functions, and disks",
-    sources: &["storage-node/kv/src/script/library.rs", "storage-node/kv/src/script/payload.rs"],
+    sources: &["storage-node/kv/src/command/scripting/library.rs", "storage-node/kv/src/command/scripting/payload.rs"],
     play: |bytes| {
         let codes = bounded_by(PACKED_FACTOR, bytes, || payload::decode(&with_end(bytes), 1 << 20));
         let kept = steady(bytes, |bytes| Library::decode("name".into(), bytes), Library::encode);
@@ -71,10 +71,10 @@ pub(super) const USERS: Target = Target {
     name: "users",
     from: "disks, and other nodes",
     sources: &[
-        "storage-node/kv/src/acl.rs",
-        "storage-node/kv/src/acl/file.rs",
-        "storage-node/kv/src/acl/parsed.rs",
-        "storage-node/kv/src/notifications.rs",
+        "storage-node/kv/src/connection/acl.rs",
+        "storage-node/kv/src/connection/acl/file.rs",
+        "storage-node/kv/src/connection/acl/parsed.rs",
+        "storage-node/kv/src/view/notifications.rs",
     ],
     play: |bytes| {
         let _ = Notifications::parse(bytes).map(|chosen| assert!(Notifications::parse(chosen.to_string().as_bytes()).is_some()));

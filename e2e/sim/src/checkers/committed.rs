@@ -15,7 +15,7 @@ use strata_base::{Hlc, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::{log::LogStore, tablet::TabletFamily};
 use strata_kv::{
     Effect, Family, StreamId,
-    change_stream::{Change, Role, State, changes_of},
+    format::change_stream::{Change, Role, State, changes_of},
 };
 use strata_node::{
     agreement::LogEntry,

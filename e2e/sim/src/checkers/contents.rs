@@ -12,8 +12,10 @@ use std::{
 use strata_base::{Hlc, SlotRange, TableId};
 use strata_kv::{
     Effect, Family,
-    change_stream::{Change, NoteKind, Position, Role, State, end_of},
-    record::{self, Body, Chunks, Collection, Elements, Payload, Prefix, Record},
+    format::{
+        change_stream::{Change, NoteKind, Position, Role, State, end_of},
+        record::{self, Body, Chunks, Collection, Elements, Payload, Prefix, Record},
+    },
 };
 
 /// The tables that mirror each other. The first begins as the primary.

@@ -15,7 +15,7 @@ use std::{
 use strata_archive::Cut;
 use strata_base::{Hlc, ShardId, SlotRange, TableId};
 use strata_engine::tablet::{MemoryTablet, Tablet, TabletFamily};
-use strata_kv::{AllCounts, record, testing::check_structure};
+use strata_kv::{AllCounts, format::record, testing::check_structure};
 use strata_node::descriptor::{APPLIED_KEY, Applied};
 use strata_node_api::{ComparisonReport, ComparisonState, ShardReport, ShardRole};
 
@@ -108,7 +108,7 @@ impl ReplicaChecker {
         }
         // Behind all databases lie side records, and what the shard knows of its segments.
         let mut metas = 0;
-        tablet.for_each_record(TabletFamily::Meta, |key, _| metas += u64::from(key[0] < strata_kv::record::DATABASES));
+        tablet.for_each_record(TabletFamily::Meta, |key, _| metas += u64::from(key[0] < strata_kv::format::record::DATABASES));
         if metas != replica.keys {
             let counted = replica.keys;
             return Err(Check::Replicas.says(format!("shard {shard} on node {node} holds {metas} keys and counts {counted}")));

@@ -188,7 +188,7 @@ pub(crate) fn plant_record(cx: &mut Context, cluster: &Cluster) {
         && let Some(tablet) = cluster.nodes[0].disk.tablets.newest(*shard)
     {
         // Among the libraries, where the structure check has nothing to compare it with.
-        let stray = TabletChange::Put(TabletFamily::Meta, strata_kv::record::library_key(b"stray"), "stray".into());
+        let stray = TabletChange::Put(TabletFamily::Meta, strata_kv::format::record::library_key(b"stray"), "stray".into());
         if let Err(error) = tablet.write(vec![stray]) {
             cx.fail(Check::Host.says(error.to_string()));
         }

@@ -5,7 +5,7 @@ use crate::{runtime::Context, schedule::run::Run};
 use fastrand::Rng;
 use strata_base::{IncarnationId, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::log::{LogState, LogStore};
-use strata_kv::slot::slot_of;
+use strata_kv::protocol::slot::slot_of;
 use strata_node_api::{Catalog, Report, ShardReport};
 use strata_raft_group::HardState;
 

@@ -9,7 +9,7 @@ use strata_engine::tablet::Tablet;
 use strata_kv::{
     Failure, Overlay, ReadError, Reply, View,
     command::Call,
-    tiering::{Wanted, WithFrames},
+    upkeep::tiering::{Wanted, WithFrames},
 };
 use strata_node::{bridge::TabletReader, host::request_of};
 

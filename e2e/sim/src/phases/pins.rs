@@ -19,7 +19,7 @@ use strata_archive::{
 };
 use strata_base::{FeatureLevel, ShardId, TableId};
 use strata_e2e::history::Call;
-use strata_kv::slot::slot_of;
+use strata_kv::protocol::slot::slot_of;
 use strata_node::limits::SPLIT_PATIENCE_MILLIS;
 use strata_node_api::{Split, TableShard};
 

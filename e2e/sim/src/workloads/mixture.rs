@@ -5,7 +5,7 @@ use bytes::Bytes;
 use strata_e2e::history::{Call, Fate};
 use strata_kv::{
     Reply, command,
-    session::{Port, Session},
+    connection::session::{Port, Session},
     testing::{FixedNode, answer},
 };
 
@@ -175,7 +175,7 @@ mod tests {
         let mut rng = fastrand::Rng::with_seed(1);
         for _ in 0..5_000 {
             let (key, call) = choose(&mut rng, true);
-            assert_eq!(for_shard(&call).slot(), Ok(Some(strata_kv::slot::slot_of(key.as_bytes()))), "{call:?}");
+            assert_eq!(for_shard(&call).slot(), Ok(Some(strata_kv::protocol::slot::slot_of(key.as_bytes()))), "{call:?}");
         }
     }
 }

@@ -16,7 +16,7 @@ use strata_e2e::{
     scene::{Ground, Scene, play_archived},
     workload::client::{Door, RedisClient},
 };
-use strata_kv::slot::slot_of;
+use strata_kv::protocol::slot::slot_of;
 
 const PATH: &str = "shop/growing";
 const KEYS: usize = 400;

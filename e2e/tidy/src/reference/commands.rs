@@ -30,8 +30,8 @@ pub fn commands(table: &File, files: &[&File]) -> Result<String, String> {
     }
     let mut groups: BTreeMap<String, Vec<Described>> = BTreeMap::new();
     for name in &listed {
-        let stem = name.trim_start_matches("r#");
-        let file = files.iter().find(|file| file.stem() == stem).ok_or_else(|| format!("{name} has no file"))?;
+        let path = format!("command/{}.rs", name.trim_start_matches("r#"));
+        let file = files.iter().find(|file| file.path.ends_with(&path)).ok_or_else(|| format!("{name} has no file"))?;
         // Subcommands may have files of their own, in a folder named after the command's file.
         let folder = format!("{}/", file.path.trim_end_matches(".rs"));
         let nested = files.iter().filter(|other| other.path.starts_with(&folder)).flat_map(|other| rows(&other.text));

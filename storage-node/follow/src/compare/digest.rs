@@ -13,7 +13,7 @@ use crate::{
     server::Server,
     wire::{Reply, Request},
 };
-use strata_kv::rdb::{Field, Stream, Value};
+use strata_kv::format::rdb::{Field, Stream, Value};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// A [`Content`] without what two true copies may differ in.

@@ -5,7 +5,7 @@ use crate::{Result, key::Key, limits::PAGE_ELEMENTS, server::Server, wire::Reply
 use bytes::Bytes;
 use strata_kv::{
     StreamId,
-    rdb::{
+    format::rdb::{
         Stream,
         streams::{Consumer, Delivery, Group},
     },

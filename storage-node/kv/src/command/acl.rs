@@ -1,15 +1,17 @@
-//! `ACL …`: users, and what each may do; [`crate::acl`] has their rules.
+//! `ACL …`: users, and what each may do; [`crate::connection::acl`] has their rules.
 //!
 //! Users belong to the cluster: a change holds on every node, and stays without a file.
 
 use super::{Keys, Run, Spec, lookup, parse};
 use crate::{
     ErrorReply, Failure, Reply,
-    acl::{self, DEFAULT_USER},
-    change_stream,
-    error::shown,
-    limits, number,
-    session::{self, Node, Session},
+    connection::{
+        acl::{self, DEFAULT_USER},
+        session::{self, Node, Session},
+    },
+    format::change_stream,
+    limits,
+    protocol::{error::shown, number},
 };
 use bytes::Bytes;
 

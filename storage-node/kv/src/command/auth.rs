@@ -3,8 +3,10 @@
 use super::{Keys, Run, Spec};
 use crate::{
     ErrorReply, Failure, Reply,
-    acl::{DEFAULT_USER, User},
-    session::{Node, Session},
+    connection::{
+        acl::{DEFAULT_USER, User},
+        session::{Node, Session},
+    },
 };
 use bytes::Bytes;
 

@@ -3,7 +3,7 @@
 //! Both ends are included, and negative ones count from the end, as those of GETRANGE.
 
 use super::{Keys, Run, Spec, Split, getrange::part};
-use crate::{ErrorReply, Failure, Reply, View, number, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number, view::string_length};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

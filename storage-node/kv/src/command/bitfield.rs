@@ -8,7 +8,7 @@ use super::{
     Keys, Run, Spec, Split,
     getbit::{BAD_OFFSET, parse_offset, read_padded},
 };
-use crate::{ErrorReply, Failure, Reply, View, number, record::Record, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, format::record::Record, protocol::number, view::string_length};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 

@@ -7,7 +7,7 @@ use super::{
     bitcount::{Unit, parse_unit},
     getrange::between,
 };
-use crate::{ErrorReply, Failure, Reply, View, number, record::Record, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, format::record::Record, protocol::number, view::string_length};
 use bytes::Bytes;
 use std::ops::{ControlFlow, Range};
 

@@ -1,7 +1,7 @@
 //! `BREAKLOCK key`: ends a lock without its token, and returns its owner; nil if there is none. It is for people, after a holder has died.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{Failure, Reply, View, record};
+use crate::{Failure, Reply, View, format::record};
 use bytes::Bytes;
 
 /// The row of BREAKLOCK.

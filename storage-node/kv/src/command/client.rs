@@ -3,10 +3,12 @@
 use super::{Keys, Run, Spec};
 use crate::{
     ErrorReply, Failure, Reply,
-    acl::Users,
-    error::shown,
-    limits, number,
-    session::{self, Node, Replies, Session},
+    connection::{
+        acl::Users,
+        session::{self, Node, Replies, Session},
+    },
+    limits,
+    protocol::{error::shown, number},
 };
 use bytes::Bytes;
 

@@ -9,8 +9,8 @@
 use super::{Keys, Run, Spec};
 use crate::{
     Failure, Reply, View,
-    session::{self, ClusterNode, ClusterView, LedRange, Node, Session},
-    slot,
+    connection::session::{self, ClusterNode, ClusterView, LedRange, Node, Session},
+    protocol::slot,
 };
 use bytes::Bytes;
 use std::{fmt::Write, ops::ControlFlow};
@@ -155,7 +155,7 @@ const HELP_LINES: &[&str] = &[
 
 /// Counts by walking: a slot of a large table holds a few thousand keys.
 fn count_keys(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let slot = crate::number::parse_integer(&arguments[2]).and_then(|slot| u16::try_from(slot).ok()).unwrap_or(SLOT_COUNT);
+    let slot = crate::protocol::number::parse_integer(&arguments[2]).and_then(|slot| u16::try_from(slot).ok()).unwrap_or(SLOT_COUNT);
     let mut count = 0;
     if let Some(range) = SlotRange::new(slot, slot) {
         view.scan_keys_in(&[], range, &mut |_, _| {

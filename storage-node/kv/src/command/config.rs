@@ -1,15 +1,17 @@
 //! `CONFIG …`: a few settings that clients and tools ask for, as a Redis server with our behaviour would answer.
 //!
 //! What a cluster is, its KVCluster declares, and what a node is, its configuration file says. CONFIG SET accepts what it can keep: a value that holds
-//! already, any value of a setting that only tunes how Redis works inside, and the few that [`crate::settings`] has. Client libraries and test suites send them.
+//! already, any value of a setting that only tunes how Redis works inside, and the few that [`crate::connection::settings`] has. Client libraries and test suites send them.
 
 use super::{Keys, Run, Spec};
 use crate::{
     ErrorReply, Failure, Reply,
-    error::shown,
-    glob, limits, number,
-    session::{self, Node, Port, Session},
-    settings::refused,
+    connection::{
+        session::{self, Node, Port, Session},
+        settings::refused,
+    },
+    limits,
+    protocol::{error::shown, glob, number},
 };
 use bytes::Bytes;
 use std::collections::BTreeSet;

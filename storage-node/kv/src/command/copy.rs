@@ -1,9 +1,9 @@
 //! `COPY source destination [DB index] [REPLACE]`: gives another key, perhaps of another database, the same value and time to live; 1 where it did.
 //!
-//! The value is written anew, so a large one is [staged](crate::staging).
+//! The value is written anew, so a large one is [staged](crate::view::staging).
 
 use super::{Keys, Run, Spec, Split, select};
-use crate::{ErrorReply, Failure, Reply, View, record::Record, view::check_key};
+use crate::{ErrorReply, Failure, Reply, View, format::record::Record, view::check_key};
 use bytes::Bytes;
 
 /// The row of COPY.

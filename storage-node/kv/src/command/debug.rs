@@ -2,7 +2,7 @@
 //! too, who would wait for a DEBUG SLEEP.
 
 use super::{Keys, Run, Spec, Split, object};
-use crate::{ErrorReply, Failure, Reply, View, error::shown, limits, session};
+use crate::{ErrorReply, Failure, Reply, View, connection::session, limits, protocol::error::shown};
 use bytes::Bytes;
 
 /// The row of DEBUG.

@@ -1,7 +1,7 @@
 //! `DECRBY key decrement`: takes from the integer of a key; an absent key counts as 0.
 
 use super::{Keys, Run, Spec, Split, incr::add};
-use crate::{ErrorReply, Failure, Reply, View, number};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of DECRBY.

@@ -3,7 +3,7 @@
 //! Without a comparison it removes a key of any type. SET takes the same [`Comparison`]s.
 
 use super::{Keys, Run, Spec, Split, digest};
-use crate::{ErrorReply, Failure, Reply, View, record::Record, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, format::record::Record, view::string_length};
 use bytes::Bytes;
 
 /// The row of DELEX.

@@ -1,7 +1,7 @@
 //! `DIGEST key`: the 64-bit XXH3 hash of a string, as 16 hexadecimal digits. SET and DELEX can compare it instead of a long value.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, record::Record, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, format::record::Record, view::string_length};
 use bytes::Bytes;
 use xxhash_rust::xxh3::Xxh3Default;
 

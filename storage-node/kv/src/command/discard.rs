@@ -3,7 +3,7 @@
 use super::{Keys, Run, Spec};
 use crate::{
     ErrorReply, Failure, Reply,
-    session::{Node, Session},
+    connection::session::{Node, Session},
 };
 use bytes::Bytes;
 

@@ -1,14 +1,16 @@
-//! `DUMP key`: the value of a key in the format of [`crate::rdb`], for RESTORE here or on a Redis server. The time to live is not part of it.
+//! `DUMP key`: the value of a key in the format of [`crate::format::rdb`], for RESTORE here or on a Redis server. The time to live is not part of it.
 
 use super::{Keys, Run, Spec, Split, hgetall::gather};
 use crate::{
     ErrorReply, Failure, Members, Reply, Side, Span, View,
-    rdb::{
-        self, Field, Value,
-        streams::{Consumer, Delivery, Group, Stream},
+    format::{
+        rdb::{
+            self, Field, Value,
+            streams::{Consumer, Delivery, Group, Stream},
+        },
+        record::{Kind, Record},
     },
-    record::{Kind, Record},
-    stream_id::StreamId,
+    protocol::stream_id::StreamId,
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, ops::ControlFlow};

@@ -1,9 +1,9 @@
 //! `EVALSHA sha1 numkeys [key …] [argument …]`: runs a script that the node remembers by its hash.
 //!
-//! A shard gets EVAL in its place, from [`script::resolve`](crate::script::resolve). Where a shard sees a hash, the node knew no script for it.
+//! A shard gets EVAL in its place, from [`scripting::resolve`](crate::command::scripting::resolve). Where a shard sees a hash, the node knew no script for it.
 
 use super::{Run, Spec, Split, eval::KEYS};
-use crate::{ErrorReply, Failure, Reply, View, script};
+use crate::{ErrorReply, Failure, Reply, View, command::scripting};
 use bytes::Bytes;
 
 /// The row of EVALSHA.
@@ -22,7 +22,7 @@ pub static SPEC: Spec = Spec {
 pub(super) fn refuse(arguments: &[Bytes], _: &mut View<'_>) -> Result<Reply, Failure> {
     const DIGITS: usize = 40;
     if arguments[1].len() == DIGITS {
-        script::split_keys(&arguments[2..])?;
+        scripting::split_keys(&arguments[2..])?;
     }
     Err(ErrorReply::NO_SCRIPT.into())
 }

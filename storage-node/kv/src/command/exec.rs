@@ -1,6 +1,6 @@
 //! `EXEC`: executes the calls since MULTI, all or none, and replies with their replies; nil where a watched key was written meanwhile.
 //!
-//! The connection turns it into one call for the shard of its keys: see [`crate::transaction`].
+//! The connection turns it into one call for the shard of its keys: see [`crate::connection::transaction`].
 
 use super::{Keys, Run, Spec};
 

@@ -3,7 +3,10 @@
 //! PEXPIRE, EXPIREAT and PEXPIREAT differ in the [`Deadline`] they read. A deadline that has passed removes the key.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, error::shown, limits, number};
+use crate::{
+    ErrorReply, Failure, Reply, View, limits,
+    protocol::{error::shown, number},
+};
 use bytes::Bytes;
 
 /// The row of EXPIRE.

@@ -1,7 +1,7 @@
-//! `FCALL function numkeys [key …] [argument …]`: runs a function of a library. See [`crate::script`].
+//! `FCALL function numkeys [key …] [argument …]`: runs a function of a library. See [`crate::command::scripting`].
 
 use super::{Run, Spec, Split, eval::KEYS};
-use crate::script::functions;
+use crate::command::scripting::functions;
 
 /// The row of FCALL.
 pub static SPEC: Spec = Spec {

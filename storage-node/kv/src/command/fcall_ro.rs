@@ -1,7 +1,7 @@
 //! `FCALL_RO function numkeys [key …] [argument …]`: runs a function that does not write.
 
 use super::{Run, Spec, Split, eval::KEYS};
-use crate::script::functions;
+use crate::command::scripting::functions;
 
 /// The row of FCALL_RO.
 pub static SPEC: Spec = Spec {

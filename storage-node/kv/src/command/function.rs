@@ -5,10 +5,10 @@
 use super::{Keys, Run, Spec, Split};
 use crate::{
     ErrorReply, Failure, Reply, View,
-    error::shown,
-    glob, limits,
-    script::{Library, payload},
-    session,
+    command::scripting::{Library, payload},
+    connection::session,
+    limits,
+    protocol::{error::shown, glob},
 };
 use bytes::Bytes;
 
@@ -83,7 +83,7 @@ pub static KILL: Spec = Spec {
     arity: 2,
     flags: &["noscript", "allow_busy"],
     keys: Keys::NONE,
-    run: Run::Connection(|_, _, node| crate::script::running::kill(node, true)),
+    run: Run::Connection(|_, _, node| crate::command::scripting::running::kill(node, true)),
     group: "scripting",
     since: "7.0.0",
     summary: "Ends the functions that this node runs.",
@@ -292,5 +292,5 @@ fn stats(_: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let counts = [("libraries_count", libraries.len()), ("functions_count", functions)];
     let counts = map(counts.map(|(name, count)| (name, Reply::Integer(count as i64))).to_vec());
     let running = view.node().map(|(node, table)| node.running_scripts(table)).unwrap_or_default();
-    Ok(map(vec![("running_script", crate::script::running::describe(&running)), ("engines", map(vec![("LUA", counts)]))]))
+    Ok(map(vec![("running_script", crate::command::scripting::running::describe(&running)), ("engines", map(vec![("LUA", counts)]))]))
 }

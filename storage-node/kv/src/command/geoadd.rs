@@ -4,7 +4,7 @@ use super::{
     Keys, Run, Spec, Split,
     zadd::{Options, set_scores},
 };
-use crate::{ErrorReply, Failure, Reply, View, geo::Place, number};
+use crate::{ErrorReply, Failure, Reply, View, format::geo::Place, protocol::number};
 use bytes::Bytes;
 
 /// The row of GEOADD.

@@ -1,7 +1,7 @@
 //! `GEODIST key member member [M | KM | FT | MI]`: the distance between two members of a sorted set that are places, in metres if no unit is given.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, geo::Place};
+use crate::{ErrorReply, Failure, Reply, View, format::geo::Place};
 use bytes::Bytes;
 
 /// The row of GEODIST.

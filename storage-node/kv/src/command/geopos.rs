@@ -1,7 +1,7 @@
 //! `GEOPOS key [member …]`: the longitudes and latitudes of members of a sorted set that are places; no array for one that is not there.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{Failure, Reply, View, geo::Place};
+use crate::{Failure, Reply, View, format::geo::Place};
 use bytes::Bytes;
 
 /// The row of GEOPOS.

@@ -13,8 +13,8 @@ use super::{
 };
 use crate::{
     ErrorReply, Failure, Members, Reply, Span, View,
-    geo::{Place, Shape},
-    number,
+    format::geo::{Place, Shape},
+    protocol::number,
     view::check_key,
 };
 use bytes::Bytes;

@@ -1,7 +1,7 @@
 //! `GETBIT key offset`: a bit of a key's string; 0 behind its end. The first bit is the highest of the first byte.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, limits, number, record::Record, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, format::record::Record, limits, protocol::number, view::string_length};
 use bytes::Bytes;
 use std::ops::Range;
 

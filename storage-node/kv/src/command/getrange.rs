@@ -3,7 +3,7 @@
 //! SUBSTR is its old name.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, number, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number, view::string_length};
 use bytes::Bytes;
 use std::ops::Range;
 

@@ -6,9 +6,9 @@
 use super::{Keys, Run, Spec, auth, client};
 use crate::{
     ErrorReply, Failure, Protocol, Reply,
-    error::shown,
-    limits, number,
-    session::{Node, Port, REDIS_VERSION, Session},
+    connection::session::{Node, Port, REDIS_VERSION, Session},
+    limits,
+    protocol::{error::shown, number},
 };
 use bytes::Bytes;
 

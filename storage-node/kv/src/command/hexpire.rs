@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     ErrorReply, Failure, Members, Reply, View,
-    notifications::{HDEL, HEXPIRE},
-    number,
+    protocol::number,
+    view::notifications::{HDEL, HEXPIRE},
 };
 use bytes::Bytes;
 

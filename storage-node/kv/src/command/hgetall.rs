@@ -3,7 +3,7 @@
 //! HKEYS and HVALS show one half of the same.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Field, Members, Reply, View, limits, number, record::Kind};
+use crate::{ErrorReply, Failure, Field, Members, Reply, View, format::record::Kind, limits, protocol::number};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     Failure, Reply, View,
-    notifications::{HDEL, HEXPIRE, HPERSIST},
+    view::notifications::{HDEL, HEXPIRE, HPERSIST},
 };
 use bytes::Bytes;
 

@@ -1,7 +1,7 @@
 //! `HINCRBY key field increment`: adds to the integer of a field; one that is not set counts as 0.
 
 use super::{Keys, Run, Spec, Split, hset::load_to_set};
-use crate::{ErrorReply, Failure, Reply, View, number};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of HINCRBY.

@@ -1,11 +1,11 @@
 //! `HINCRBYFLOAT key field increment`: adds to the number of a field; one that is not set counts as 0. The sum is the reply and the new value.
 //!
-//! The numbers are those of [`crate::float`], as in INCRBYFLOAT.
+//! The numbers are those of [`crate::protocol::float`], as in INCRBYFLOAT.
 
 use super::{Keys, Run, Spec, Split, hset::load_to_set};
 use crate::{
     ErrorReply, Failure, Reply, View,
-    float::{self, Extended, Parsed},
+    protocol::float::{self, Extended, Parsed},
 };
 use bytes::Bytes;
 

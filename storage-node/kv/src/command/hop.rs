@@ -8,7 +8,7 @@
 //! node makes the reads, on whichever shards. They are not atomic together.
 
 use super::{Call, Further, Keys, Run, Spec, parse};
-use crate::{ErrorReply, Reply, limits, number};
+use crate::{ErrorReply, Reply, limits, protocol::number};
 use bytes::Bytes;
 
 /// The row of HOP.

@@ -1,13 +1,13 @@
 //! `HRANDFIELD key [count [WITHVALUES]]`: fields of a hash, drawn at random: one; up to `count` different ones; or `-count`, each drawn anew.
 //!
-//! Each field has the same chance: see [`crate::draw`]. Who asks for all of them gets them in the order of HGETALL.
+//! Each field has the same chance: see [`crate::view::draw`]. Who asks for all of them gets them in the order of HGETALL.
 
 use super::{Keys, Run, Spec, Split, hgetall::gather};
 use crate::{
     ErrorReply, Failure, Members, Reply, View,
-    draw::{self, Drawn},
-    number,
-    record::Kind,
+    format::record::Kind,
+    protocol::number,
+    view::draw::{self, Drawn},
 };
 use bytes::Bytes;
 

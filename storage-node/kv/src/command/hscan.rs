@@ -8,7 +8,7 @@ use super::{
     hgetall::{bulk, gather_up_to},
     scan::{Options, parse_cursor},
 };
-use crate::{Failure, Members, Reply, Span, View, limits, record::Kind, view::score_bytes};
+use crate::{Failure, Members, Reply, Span, View, format::record::Kind, limits, view::score_bytes};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

@@ -5,11 +5,9 @@
 
 use super::{Keys, Run, Spec, Split, expire::Deadline, hexpire::parse_time, hset::load_to_set, set::deadline_of};
 use crate::{
-    ErrorReply, Failure, Members, Reply, View,
-    error::shown,
-    limits,
-    notifications::{HDEL, HEXPIRE, HSET},
-    number,
+    ErrorReply, Failure, Members, Reply, View, limits,
+    protocol::{error::shown, number},
+    view::notifications::{HDEL, HEXPIRE, HSET},
 };
 use bytes::Bytes;
 

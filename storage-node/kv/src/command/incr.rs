@@ -3,7 +3,7 @@
 //! INCRBY, DECR and DECRBY are the same addition.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, number};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of INCR.

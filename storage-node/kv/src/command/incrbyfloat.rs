@@ -1,11 +1,11 @@
 //! `INCRBYFLOAT key increment`: adds to the number of a key; an absent key counts as 0. The sum is the reply and the new string.
 //!
-//! The numbers are those of [`crate::float`]: 80 bits, as Redis counts on x86-64.
+//! The numbers are those of [`crate::protocol::float`]: 80 bits, as Redis counts on x86-64.
 
 use super::{Keys, Run, Spec, Split};
 use crate::{
     ErrorReply, Failure, Reply, View,
-    float::{self, Extended, Parsed},
+    protocol::float::{self, Extended, Parsed},
 };
 use bytes::Bytes;
 

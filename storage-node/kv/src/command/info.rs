@@ -6,9 +6,11 @@
 use super::{Keys, Run, Spec};
 use crate::{
     Failure, Reply,
-    pubsub::Kind,
-    session::{Node, NodeFacts, Port, REDIS_VERSION, Session},
-    statistics::Statistics,
+    connection::{
+        pubsub::Kind,
+        session::{Node, NodeFacts, Port, REDIS_VERSION, Session},
+        statistics::Statistics,
+    },
 };
 use bytes::Bytes;
 use std::fmt::Write;
@@ -120,7 +122,7 @@ fn server(subject: &Subject<'_>, text: &mut String) {
         Port::Plain => ("standalone", facts.plain_port),
         Port::Cluster => ("cluster", facts.cluster_port),
     };
-    let run_id = crate::session::node_id(facts.store);
+    let run_id = crate::connection::session::node_id(facts.store);
     lines(
         text,
         &[

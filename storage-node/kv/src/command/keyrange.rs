@@ -4,7 +4,12 @@
 //! direction of the walk. Keys of one tag lie side by side, so a page is one seek, and one more for each common prefix.
 
 use super::{Call, Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, limits, number, record, slot::hash_tag};
+use crate::{
+    ErrorReply, Failure, Reply, View,
+    format::record,
+    limits,
+    protocol::{number, slot::hash_tag},
+};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

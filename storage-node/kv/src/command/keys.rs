@@ -1,7 +1,7 @@
 //! `KEYS pattern`: every key that matches a pattern, of every shard. Walks all of them: SCAN is for programs, this is for people.
 
 use super::{Keys, Merge, Run, Spec};
-use crate::{ErrorReply, Failure, Reply, View, glob, record};
+use crate::{ErrorReply, Failure, Reply, View, format::record, protocol::glob};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

@@ -6,10 +6,12 @@
 use super::{Keys, Run, Spec};
 use crate::{
     ErrorReply, Failure, Reply,
-    error::shown,
+    connection::{
+        session::{self, Node, Session},
+        statistics::{Spike, Spikes},
+    },
     limits,
-    session::{self, Node, Session},
-    statistics::{Spike, Spikes},
+    protocol::error::shown,
 };
 use bytes::Bytes;
 use std::fmt::Write;

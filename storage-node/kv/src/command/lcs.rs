@@ -4,7 +4,7 @@
 //! shortened, so that the answer is Redis's among equals. The table is bounded by [`limits::LCS_BYTES_MAX`].
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, limits, number};
+use crate::{ErrorReply, Failure, Reply, View, limits, protocol::number};
 use bytes::Bytes;
 
 /// The row of LCS.

@@ -1,7 +1,7 @@
 //! `LINDEX key index`: the element of a list at an index, a negative one from the end.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Members, Reply, View, number};
+use crate::{ErrorReply, Failure, Members, Reply, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of LINDEX.

@@ -1,7 +1,7 @@
 //! `LMPOP numkeys key [key …] LEFT|RIGHT [COUNT count]`: removes elements from an end of the first list that has some, and replies with its key and the elements.
 
 use super::{Keys, Run, Spec, Split, lmove::parse_side, lpop::take};
-use crate::{ErrorReply, Failure, Reply, View, number};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of LMPOP.

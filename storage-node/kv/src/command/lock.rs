@@ -5,10 +5,12 @@
 
 use super::{Keys, Run, Spec, Split};
 use crate::{
-    ErrorReply, Failure, Reply, View, limits, number,
-    record::{self, SideKind, SideRecord},
+    ErrorReply, Failure, Reply, View,
+    command::call::waiting::Timeout,
+    format::record::{self, SideKind, SideRecord},
+    limits,
+    protocol::number,
     view::check_key,
-    waiting::Timeout,
 };
 use bytes::Bytes;
 

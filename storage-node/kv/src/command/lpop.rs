@@ -3,7 +3,7 @@
 //! RPOP takes them from the tail. A pop reads and deletes what it takes, and never looks for where the list begins.
 
 use super::{Keys, Run, Spec, Split, lrange::gather};
-use crate::{ErrorReply, Failure, Members, Reply, Side, View, number};
+use crate::{ErrorReply, Failure, Members, Reply, Side, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of LPOP.

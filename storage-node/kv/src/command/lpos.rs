@@ -3,7 +3,7 @@
 //! A RANK of 2 begins with the second match; a negative one looks from the end. MAXLEN is how many elements are compared.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, Side, View, number};
+use crate::{ErrorReply, Failure, Reply, Side, View, protocol::number};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

@@ -1,7 +1,7 @@
 //! `LRANGE key start stop`: the elements of a list from one index to another, both included, negative ones from the end.
 
 use super::{Keys, Run, Spec, Split, hgetall::bulk};
-use crate::{ErrorReply, Failure, Members, Reply, Side, View, number};
+use crate::{ErrorReply, Failure, Members, Reply, Side, View, protocol::number};
 use bytes::Bytes;
 use std::ops::{ControlFlow, Range};
 

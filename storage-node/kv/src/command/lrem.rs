@@ -3,7 +3,7 @@
 //! Where very many go, the others are written anew.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Members, Reply, Side, View, limits, number, view::ITEM_BYTES};
+use crate::{ErrorReply, Failure, Members, Reply, Side, View, limits, protocol::number, view::ITEM_BYTES};
 use bytes::Bytes;
 use std::{collections::VecDeque, ops::ControlFlow};
 

@@ -3,8 +3,9 @@
 
 use super::{Keys, Run, Spec, Split};
 use crate::{
-    ErrorReply, Failure, Reply, View, number,
-    session::{self, Node, Session},
+    ErrorReply, Failure, Reply, View,
+    connection::session::{self, Node, Session},
+    protocol::number,
 };
 use bytes::Bytes;
 

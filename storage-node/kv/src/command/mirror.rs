@@ -5,9 +5,11 @@
 use super::{Call, Keys, Merge, Run, Spec};
 use crate::{
     ErrorReply, Failure, ReadError, Reply, View,
-    change_stream::{Change, OFF, Position, Role, State, Takeover, end_of},
-    mirror::{Batch, MALFORMED, ShardStatus},
-    session,
+    connection::session,
+    format::{
+        change_stream::{Change, OFF, Position, Role, State, Takeover, end_of},
+        mirror::{Batch, MALFORMED, ShardStatus},
+    },
 };
 use bytes::Bytes;
 use strata_base::Hlc;

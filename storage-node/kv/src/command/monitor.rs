@@ -5,7 +5,7 @@
 use super::{Call, Keys, Run, Spec};
 use crate::{
     Failure, Reply,
-    session::{Node, Session},
+    connection::session::{Node, Session},
 };
 use bytes::Bytes;
 use std::fmt::Write;

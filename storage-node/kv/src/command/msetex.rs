@@ -8,9 +8,11 @@ use super::{
 };
 use crate::{
     ErrorReply, Failure, Reply, View,
-    notifications::{Class, EXPIRE},
-    number,
-    view::check_key,
+    protocol::number,
+    view::{
+        check_key,
+        notifications::{Class, EXPIRE},
+    },
 };
 use bytes::Bytes;
 

@@ -3,8 +3,10 @@
 use super::{Keys, Run, Spec};
 use crate::{
     ErrorReply, Failure, Reply,
-    session::{Node, Session},
-    transaction::Queue,
+    connection::{
+        session::{Node, Session},
+        transaction::Queue,
+    },
 };
 use bytes::Bytes;
 

@@ -2,9 +2,11 @@
 
 use super::{Keys, Run, Spec, Split};
 use crate::{
-    ErrorReply, Failure, Members, Reply, Side, Span, View, limits, number,
-    record::{Body, Kind},
-    session,
+    ErrorReply, Failure, Members, Reply, Side, Span, View,
+    connection::session,
+    format::record::{Body, Kind},
+    limits,
+    protocol::number,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

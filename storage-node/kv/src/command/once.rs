@@ -1,14 +1,17 @@
-//! `ONCE client sequence command…`: runs a write unless it has run already, and then repeats its reply. It is a [wrapper](crate::wrappers).
+//! `ONCE client sequence command…`: runs a write unless it has run already, and then repeats its reply. It is a [wrapper](crate::command::call::wrappers).
 //!
 //! The shard keeps the last sequence number and reply of each client in each slot, in the entry of the write itself.
 
 use super::{Call, Further, Keys, Spec, withlock};
 use crate::{
     ErrorReply, Failure, Reply, View,
-    change_stream::Role,
-    limits, number,
-    record::{self, SideKind, SideRecord},
-    reply_codec, wrappers,
+    command::call::wrappers,
+    format::{
+        change_stream::Role,
+        record::{self, SideKind, SideRecord},
+    },
+    limits,
+    protocol::{number, reply_codec},
 };
 
 /// The row of ONCE.

@@ -1,9 +1,12 @@
 //! `PFADD key [element …]`: adds elements to a HyperLogLog; 1 where that may have changed its count, or created it.
 //!
-//! It is a string in the layout of Redis, see [`crate::hyperloglog`].
+//! It is a string in the layout of Redis, see [`crate::format::hyperloglog`].
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, hyperloglog::Sketch, record::Record};
+use crate::{
+    ErrorReply, Failure, Reply, View,
+    format::{hyperloglog::Sketch, record::Record},
+};
 use bytes::Bytes;
 
 /// The row of PFADD.

@@ -3,7 +3,7 @@
 //! Redis keeps the count in the string. Here a read is no write: it is estimated each time, unless a string that came from a Redis has it.
 
 use super::{Keys, Run, Spec, Split, pfadd::Stored};
-use crate::{Failure, Reply, View, hyperloglog::Union};
+use crate::{Failure, Reply, View, format::hyperloglog::Union};
 use bytes::Bytes;
 
 /// The row of PFCOUNT.

@@ -1,7 +1,7 @@
 //! `PSUBSCRIBE pattern [pattern …]`: from now on the connection hears what is published on channels that match one of the patterns.
 
 use super::{Keys, Run, Spec};
-use crate::pubsub::{self, Kind};
+use crate::connection::pubsub::{self, Kind};
 
 /// The row of PSUBSCRIBE.
 pub static SPEC: Spec = Spec {

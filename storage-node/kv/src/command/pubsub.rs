@@ -2,9 +2,12 @@
 
 use super::{Keys, Run, Spec};
 use crate::{
-    Reply, glob,
-    pubsub::{Kind, Listeners},
-    session::{self, Node},
+    Reply,
+    connection::{
+        pubsub::{Kind, Listeners},
+        session::{self, Node},
+    },
+    protocol::glob,
 };
 use bytes::Bytes;
 

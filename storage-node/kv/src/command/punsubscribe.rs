@@ -1,7 +1,7 @@
 //! `PUNSUBSCRIBE [pattern …]`: ends to listen by these patterns, or by all.
 
 use super::{Keys, Run, Spec};
-use crate::pubsub::{self, Kind};
+use crate::connection::pubsub::{self, Kind};
 
 /// The row of PUNSUBSCRIBE.
 pub static SPEC: Spec = Spec {

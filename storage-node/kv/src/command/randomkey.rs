@@ -4,7 +4,7 @@
 //! At most [`limits::SCAN_RECORDS_MAX`] records are looked at, expired ones included.
 
 use super::{Keys, Run, Spec};
-use crate::{Failure, Reply, View, limits, random::Stream, record};
+use crate::{Failure, Reply, View, format::record, limits, view::random::Stream};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

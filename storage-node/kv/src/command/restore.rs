@@ -1,12 +1,14 @@
 //! `RESTORE key ttl value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency]`: makes a key hold what DUMP returned, here or on a Redis server.
 //!
 //! The time to live is in milliseconds, and 0 for ever. How a value was used elsewhere is read and not kept: what is on disk is not evicted. A large value is
-//! [staged](crate::staging).
+//! [staged](crate::view::staging).
 
 use super::{Keys, Run, Spec, Split};
 use crate::{
-    ErrorReply, Failure, Reply, Side, View, limits, number,
-    rdb::{Dumped, Value, streams::Stream},
+    ErrorReply, Failure, Reply, Side, View,
+    format::rdb::{Dumped, Value, streams::Stream},
+    limits,
+    protocol::number,
     view::check_key,
 };
 use bytes::Bytes;

@@ -10,7 +10,12 @@
 //! The walk goes from shard to shard: at the end of a shard's slots the cursor points at the slot after them, and it is 0 after the last.
 
 use super::{Keys, Run, Spec};
-use crate::{ErrorReply, Failure, Reply, View, glob, limits, number, record};
+use crate::{
+    ErrorReply, Failure, Reply, View,
+    format::record,
+    limits,
+    protocol::{glob, number},
+};
 use bytes::Bytes;
 use std::{collections::BTreeMap, ops::ControlFlow};
 use strata_base::SLOT_COUNT;

@@ -5,8 +5,9 @@
 
 use super::{Keys, Run, Spec};
 use crate::{
-    ErrorReply, Failure, Reply, script,
-    session::{self, Node, Session},
+    ErrorReply, Failure, Reply,
+    command::scripting,
+    connection::session::{self, Node, Session},
 };
 use bytes::Bytes;
 use strata_lua::sha1_hex;
@@ -82,7 +83,7 @@ pub static KILL: Spec = Spec {
     arity: 2,
     flags: &["noscript", "allow_busy"],
     keys: Keys::NONE,
-    run: Run::Connection(|_, _, node| crate::script::running::kill(node, false)),
+    run: Run::Connection(|_, _, node| crate::command::scripting::running::kill(node, false)),
     group: "scripting",
     since: "2.6.0",
     summary: "Ends the scripts that this node runs.",
@@ -141,7 +142,7 @@ fn flush(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply,
 
 fn load(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {
     let code = &arguments[2];
-    script::check(code, node.compile_memory())?;
+    scripting::check(code, node.compile_memory())?;
     let hash = sha1_hex(code);
     node.remember_script(&hash, code.clone());
     Ok(Reply::bulk(hash))

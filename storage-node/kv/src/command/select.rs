@@ -2,9 +2,10 @@
 
 use super::{Keys, Run, Spec};
 use crate::{
-    ErrorReply, Failure, Reply, number,
-    record::DATABASES,
-    session::{Node, Port, Session},
+    ErrorReply, Failure, Reply,
+    connection::session::{Node, Port, Session},
+    format::record::DATABASES,
+    protocol::number,
 };
 use bytes::Bytes;
 

@@ -4,7 +4,7 @@ use super::{
     Keys, Run, Spec, Split,
     getbit::{parse_offset, place, read_padded},
 };
-use crate::{ErrorReply, Failure, Reply, View, number, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number, view::string_length};
 use bytes::Bytes;
 
 /// The row of SETBIT.

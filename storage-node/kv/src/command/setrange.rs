@@ -2,7 +2,7 @@
 //! reply.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, number, view::string_length};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number, view::string_length};
 use bytes::Bytes;
 
 /// The row of SETRANGE.

@@ -3,7 +3,7 @@
 //! It walks over the smallest of them and looks each member up in the others. SINTERCARD counts the same members, and SINTERSTORE keeps them.
 
 use super::{Keys, Run, Spec, Split, hgetall::in_order};
-use crate::{ErrorReply, Failure, Members, Reply, SetVisitor, View, limits, number};
+use crate::{ErrorReply, Failure, Members, Reply, SetVisitor, View, limits, protocol::number};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

@@ -6,7 +6,7 @@ use super::{
     Keys, Run, Spec, Split,
     sinter::{load_sets, scan_intersection},
 };
-use crate::{ErrorReply, Failure, Reply, View, number};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

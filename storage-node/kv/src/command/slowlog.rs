@@ -4,9 +4,12 @@
 
 use super::{Keys, Run, Spec};
 use crate::{
-    ErrorReply, Failure, Reply, number,
-    session::{self, Node, Session},
-    statistics::SlowCommand,
+    ErrorReply, Failure, Reply,
+    connection::{
+        session::{self, Node, Session},
+        statistics::SlowCommand,
+    },
+    protocol::number,
 };
 use bytes::Bytes;
 

@@ -9,8 +9,10 @@
 
 use super::{Call, Further, Keys, Run, Spec, Split};
 use crate::{
-    ErrorReply, Failure, Reply, Side, View, limits, number,
-    record::{Body, Kind, Record},
+    ErrorReply, Failure, Reply, Side, View,
+    format::record::{Body, Kind, Record},
+    limits,
+    protocol::number,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

@@ -4,7 +4,7 @@
 //! those are too many as well, the client gets a part, and asks again.
 
 use super::{Keys, Run, Spec, Split, hgetall::gather, hrandfield::draw};
-use crate::{ErrorReply, Failure, Members, Reply, View, number};
+use crate::{ErrorReply, Failure, Members, Reply, View, protocol::number};
 use bytes::Bytes;
 use std::{collections::BTreeSet, ops::ControlFlow};
 

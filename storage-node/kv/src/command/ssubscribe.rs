@@ -1,7 +1,7 @@
 //! `SSUBSCRIBE channel [channel …]`: listens to sharded channels. Any node will do: publications reach all of them, so a leader that moves takes no listener with it.
 
 use super::{Keys, Run, Spec};
-use crate::pubsub::{self, Kind};
+use crate::connection::pubsub::{self, Kind};
 
 /// The row of SSUBSCRIBE.
 pub static SPEC: Spec = Spec {

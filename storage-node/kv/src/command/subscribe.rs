@@ -1,7 +1,7 @@
 //! `SUBSCRIBE channel [channel …]`: from now on the connection hears what is published on these channels, on whatever node.
 
 use super::{Keys, Run, Spec};
-use crate::pubsub::{self, Kind};
+use crate::connection::pubsub::{self, Kind};
 
 /// The row of SUBSCRIBE.
 pub static SPEC: Spec = Spec {

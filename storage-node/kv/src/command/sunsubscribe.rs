@@ -1,7 +1,7 @@
 //! `SUNSUBSCRIBE [channel …]`: ends to listen to these sharded channels, or to all.
 
 use super::{Keys, Run, Spec};
-use crate::pubsub::{self, Kind};
+use crate::connection::pubsub::{self, Kind};
 
 /// The row of SUNSUBSCRIBE.
 pub static SPEC: Spec = Spec {

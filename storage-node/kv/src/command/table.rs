@@ -3,12 +3,18 @@
 //! Everything shown follows from the rows: the categories and key specifications from flags, group and keys, the tips from how a call is
 //! evaluated. What a row does not say is not shown: arguments and complexity in COMMAND DOCS.
 
+pub(crate) mod key_specs;
+pub mod redis_commands;
+pub(crate) mod rows;
+
 use super::{Call, Further, Keys, Merge, Run, Spec, Split, lookup, parse};
 use crate::{
     ErrorReply, Failure, Reply,
-    acl::categories,
-    glob, key_specs,
-    session::{self, Node, Session},
+    connection::{
+        acl::categories,
+        session::{self, Node, Session},
+    },
+    protocol::glob,
 };
 use bytes::Bytes;
 use strata_base::FeatureLevel;

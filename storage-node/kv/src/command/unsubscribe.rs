@@ -1,7 +1,7 @@
 //! `UNSUBSCRIBE [channel …]`: ends to listen to these channels, or to all.
 
 use super::{Keys, Run, Spec};
-use crate::pubsub::{self, Kind};
+use crate::connection::pubsub::{self, Kind};
 
 /// The row of UNSUBSCRIBE.
 pub static SPEC: Spec = Spec {

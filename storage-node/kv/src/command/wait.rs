@@ -8,8 +8,9 @@
 
 use super::{Call, Keys, Run, Spec};
 use crate::{
-    ErrorReply, Failure, Reply, number,
-    session::{Node, Session},
+    ErrorReply, Failure, Reply,
+    connection::session::{Node, Session},
+    protocol::number,
 };
 use bytes::Bytes;
 

@@ -6,7 +6,7 @@
 //! Each shard answers how far its log goes and how far the bucket has it. Whoever asks remembers the first, and asks again until the second has come there.
 
 use super::{Keys, Run, Spec};
-use crate::{ErrorReply, Failure, Reply, View, limits, number};
+use crate::{ErrorReply, Failure, Reply, View, limits, protocol::number};
 use bytes::Bytes;
 use std::time::Duration;
 

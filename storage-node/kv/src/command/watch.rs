@@ -3,7 +3,7 @@
 //! The shard replies with the HLC of each key's last write, which the connection remembers; the client reads OK.
 
 use super::{Keys, Run, Spec};
-use crate::{Failure, Reply, View, transaction::written};
+use crate::{Failure, Reply, View, connection::transaction::written};
 use bytes::Bytes;
 
 /// The row of WATCH.

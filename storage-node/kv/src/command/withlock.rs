@@ -1,7 +1,7 @@
-//! `WITHLOCK key token command…`: runs a command if the lock is still held, and lets it write the locked key. It is a [wrapper](crate::wrappers).
+//! `WITHLOCK key token command…`: runs a command if the lock is still held, and lets it write the locked key. It is a [wrapper](crate::command::call::wrappers).
 
 use super::{Call, Further, Keys, Spec};
-use crate::{Failure, Reply, View, wrappers};
+use crate::{Failure, Reply, View, command::call::wrappers};
 
 /// The row of WITHLOCK.
 pub static SPEC: Spec = Spec {

@@ -8,7 +8,7 @@ use super::{
     xrange::{parse_start, show_id},
     xreadgroup::deliveries_max,
 };
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, number, record::Pending, view::Group};
+use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, format::record::Pending, protocol::number, view::Group};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

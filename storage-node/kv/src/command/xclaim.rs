@@ -8,7 +8,13 @@ use super::{
     xpending::load_group,
     xrange::{gather, parse_id, show_id},
 };
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, error::shown, limits, number, record::Pending, view::Group};
+use crate::{
+    ErrorReply, Failure, Members, Reply, StreamId, View,
+    format::record::Pending,
+    limits,
+    protocol::{error::shown, number},
+    view::Group,
+};
 use bytes::Bytes;
 
 /// The row of XCLAIM.

@@ -3,7 +3,7 @@
 //! The reply has an [`Outcome`] for each id.
 
 use super::{Keys, Run, Spec, Split, xrange::parse_ids};
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, number};
+use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of XDELEX.

@@ -3,8 +3,9 @@
 use super::{Keys, Run, Spec, Split, xrange::parse_id};
 use crate::{
     ErrorReply, Failure, Members, Reply, StreamId, View,
-    error::shown,
-    limits, number, session,
+    connection::session,
+    limits,
+    protocol::{error::shown, number},
     view::{Group, check_key},
 };
 use bytes::Bytes;

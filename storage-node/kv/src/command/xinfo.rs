@@ -5,7 +5,14 @@ use super::{
     xgroup::no_group,
     xrange::{gather, show_id},
 };
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, error::shown, limits, number, record::StreamState, session, view::Group};
+use crate::{
+    ErrorReply, Failure, Members, Reply, StreamId, View,
+    connection::session,
+    format::record::StreamState,
+    limits,
+    protocol::{error::shown, number},
+    view::Group,
+};
 use bytes::Bytes;
 use std::{collections::BTreeMap, ops::ControlFlow};
 
@@ -120,7 +127,7 @@ fn stream(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     };
     let StreamState { first, last, max_deleted, added, .. } = *stream.stream();
     // Redis keeps entries together in the nodes of a tree.
-    let nodes = stream.len().div_ceil(crate::settings::STREAM_BLOCK_ENTRIES);
+    let nodes = stream.len().div_ceil(crate::connection::settings::STREAM_BLOCK_ENTRIES);
     let mut pairs = vec![
         ("length", integer(stream.len())),
         ("radix-tree-keys", integer(nodes)),

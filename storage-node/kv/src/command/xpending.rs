@@ -5,7 +5,13 @@ use super::{
     Keys, Run, Spec, Split,
     xrange::{parse_count, parse_end, parse_start, show_id},
 };
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, error::shown, limits, number, record::Pending, view::Group};
+use crate::{
+    ErrorReply, Failure, Members, Reply, StreamId, View,
+    format::record::Pending,
+    limits,
+    protocol::{error::shown, number},
+    view::Group,
+};
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, btree_map::Entry},

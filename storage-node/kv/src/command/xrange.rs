@@ -4,7 +4,7 @@
 //! XREVRANGE takes the end first, and gives the entries in reverse order.
 
 use super::{Keys, Run, Spec, Split, hgetall::bulk};
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, number};
+use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, protocol::number};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

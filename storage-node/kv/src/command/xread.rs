@@ -9,7 +9,7 @@ use super::{
     waiting::Timeout,
     xrange::{gather, parse_count, parse_id},
 };
-use crate::{ErrorReply, Failure, Reply, StreamId, View, number};
+use crate::{ErrorReply, Failure, Reply, StreamId, View, protocol::number};
 use bytes::Bytes;
 use std::ops::Range;
 

@@ -10,7 +10,7 @@ use super::{
     xrange::{gather, parse_id, show_id},
     xread::{Streams, parse},
 };
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, error::shown, limits, record::Pending, view::Group};
+use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, format::record::Pending, limits, protocol::error::shown, view::Group};
 use bytes::Bytes;
 use std::{collections::BTreeMap, ops::ControlFlow};
 

@@ -1,7 +1,7 @@
 //! `XSETID key last-id [ENTRIESADDED count] [MAXDELETEDID id]`: changes what a stream knows of entries that it does not hold. Who copies streams needs it.
 
 use super::{Keys, Run, Spec, Split, xrange::parse_id};
-use crate::{ErrorReply, Failure, Reply, StreamId, View, number};
+use crate::{ErrorReply, Failure, Reply, StreamId, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of XSETID.

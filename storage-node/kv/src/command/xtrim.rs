@@ -4,7 +4,7 @@
 //! With `~` whole blocks of `stream-node-max-entries` go, or everything, and never more than LIMIT says: an XADD that trims then has something to remove only now and then.
 
 use super::{Keys, Run, Spec, Split, xrange::parse_id};
-use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, number, settings::STREAM_BLOCK_ENTRIES};
+use crate::{ErrorReply, Failure, Members, Reply, StreamId, View, connection::settings::STREAM_BLOCK_ENTRIES, protocol::number};
 use bytes::Bytes;
 
 /// The row of XTRIM.

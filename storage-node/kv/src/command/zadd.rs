@@ -3,7 +3,7 @@
 //! CH counts those whose score changed, too. INCR adds to the score of one member, as ZINCRBY does, and replies with the sum.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Reply, View, limits, number, view::check_key};
+use crate::{ErrorReply, Failure, Reply, View, limits, protocol::number, view::check_key};
 use bytes::Bytes;
 
 /// The row of ZADD.

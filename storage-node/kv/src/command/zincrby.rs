@@ -1,7 +1,7 @@
 //! `ZINCRBY key increment member`: adds to the score of a member of a sorted set; one that is not there counts as 0.
 
 use super::{Keys, Run, Spec, Split, zadd::add_score};
-use crate::{ErrorReply, Failure, Reply, View, number};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of ZINCRBY.

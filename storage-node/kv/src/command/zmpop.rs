@@ -3,7 +3,7 @@
 //! The reply is the key, and the members with their scores; no array where all sets are empty.
 
 use super::{Keys, Run, Spec, Split, zpopmin::pop};
-use crate::{ErrorReply, Failure, Reply, View, number};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number};
 use bytes::Bytes;
 
 /// The row of ZMPOP.

@@ -5,7 +5,7 @@ use super::{
     Keys, Run, Spec, Split,
     zrange::{Bounds, Room, Scored, show},
 };
-use crate::{ErrorReply, Failure, Members, Reply, View, number};
+use crate::{ErrorReply, Failure, Members, Reply, View, protocol::number};
 use bytes::Bytes;
 use strata_base::FeatureLevel;
 

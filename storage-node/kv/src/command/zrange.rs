@@ -4,7 +4,7 @@
 //! them, or `-` and `+` for all. REV begins with the highest, and names the higher end first. ZRANGEBYSCORE and its like are parts of the same.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{ErrorReply, Failure, Members, NameCut, Reply, Span, View, number, view::MemberVisitor};
+use crate::{ErrorReply, Failure, Members, NameCut, Reply, Span, View, protocol::number, view::MemberVisitor};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 

@@ -1,7 +1,7 @@
 //! `ZSCAN key cursor [MATCH pattern] [COUNT count]`: walks over the members of a sorted set and their scores, a page per call, as HSCAN does over fields.
 
 use super::{Keys, Run, Spec, Split, hgetall::bulk, hscan::scan_page, scan::parse_cursor};
-use crate::{Failure, Reply, View, number, view::score_of};
+use crate::{Failure, Reply, View, protocol::number, view::score_of};
 use bytes::Bytes;
 
 /// The row of ZSCAN.

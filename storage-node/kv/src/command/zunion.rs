@@ -7,7 +7,7 @@ use super::{
     Keys, Run, Spec, Split,
     zrange::{Room, Scored, show},
 };
-use crate::{ErrorReply, Failure, Members, Reply, View, number, view::check_key};
+use crate::{ErrorReply, Failure, Members, Reply, View, protocol::number, view::check_key};
 use bytes::Bytes;
 use std::{collections::BTreeMap, ops::ControlFlow};
 

@@ -1,11 +1,13 @@
-//! The structure check: whether the records of a tablet agree with each other, by the format that [`crate::record`] documents and by no code of any command.
+//! The structure check: whether the records of a tablet agree with each other, by the format that [`crate::format::record`] documents and by no code of any command.
 //! Property tests run it over models, and the simulation over every replica.
 
 use crate::{
     AllCounts, StreamId,
-    change_stream::State,
-    record::{self, Body, Chunks, Collection, DATABASES, Due, Elements, Kind, Prefix, Record, SideKind, SideRecord},
-    tiering::Segment,
+    format::{
+        change_stream::State,
+        record::{self, Body, Chunks, Collection, DATABASES, Due, Elements, Kind, Prefix, Record, SideKind, SideRecord},
+    },
+    upkeep::tiering::Segment,
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};

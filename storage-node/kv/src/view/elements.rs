@@ -3,7 +3,7 @@
 use super::{View, runs::Unsettled};
 use crate::{
     Effect, ErrorReply, Failure, Family, Read,
-    record::{Body, Collection, Elements, Kind, Packed, Payload, Prefix, Record},
+    format::record::{Body, Collection, Elements, Kind, Packed, Payload, Prefix, Record},
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

@@ -3,8 +3,8 @@
 use super::{Members, View};
 use crate::{
     Effect, Failure, Family,
-    expiry::Budget,
-    record::{self, Due, EXPIRING_BEGIN, EXPIRING_END, Expiring, Record},
+    format::record::{self, Due, EXPIRING_BEGIN, EXPIRING_END, Expiring, Record},
+    upkeep::expiry::Budget,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

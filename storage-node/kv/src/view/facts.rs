@@ -2,12 +2,14 @@
 
 use crate::{
     AllCounts, Effect, Reply,
-    command::{Call, waitarchived::LogArchived},
+    command::{
+        Call,
+        scripting::{RunningScript, Shortage},
+        waitarchived::LogArchived,
+    },
+    connection::pubsub::Publication,
     limits,
-    notifications::Notifications,
-    pubsub::Publication,
-    script::{RunningScript, Shortage},
-    staging::Staging,
+    view::{notifications::Notifications, staging::Staging},
 };
 use bytes::Bytes;
 use std::sync::{Arc, atomic::AtomicBool};
@@ -142,7 +144,7 @@ pub trait LocalNode: std::fmt::Debug + Sync {
     fn begin_script(&self, table: TableId, fcall: Option<Arc<[Bytes]>>) -> Arc<AtomicBool>;
 
     /// Memory for a script; none if its turn has not come in time. A brief run never waits.
-    fn script_allowance(&'static self, need: crate::script::Need) -> Option<crate::script::Allowance>;
+    fn script_allowance(&'static self, need: crate::command::scripting::Need) -> Option<crate::command::scripting::Allowance>;
 
     /// The long scripts of a table that run now.
     fn running_scripts(&self, table: TableId) -> Vec<RunningScript>;

@@ -3,8 +3,10 @@
 use super::View;
 use crate::{
     Counts, Effect, Failure, Family,
-    change_stream::NoteKind,
-    record::{self, DATABASES},
+    format::{
+        change_stream::NoteKind,
+        record::{self, DATABASES},
+    },
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

@@ -1,9 +1,9 @@
-//! Keys outside the shard's slots, which a split has left behind: see [`crate::trim`].
+//! Keys outside the shard's slots, which a split has left behind: see [`crate::upkeep::trim`].
 
 use super::View;
 use crate::{
     Counts, Effect, Failure, Family,
-    record::{self, Due},
+    format::record::{self, Due},
 };
 use bytes::Bytes;
 

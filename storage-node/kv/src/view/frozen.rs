@@ -3,8 +3,8 @@
 use super::View;
 use crate::{
     Effect, Failure, Family, Read, ReadError,
-    record::{self, Payload, Prefix, Record, Stub},
-    tiering::{self, Frame, Segment, Wanted},
+    format::record::{self, Payload, Prefix, Record, Stub},
+    upkeep::tiering::{self, Frame, Segment, Wanted},
 };
 use bytes::Bytes;
 use std::sync::Arc;

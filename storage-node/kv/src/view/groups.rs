@@ -7,14 +7,17 @@
 
 use super::{Members, View, streams::corrupt};
 use crate::{
-    ErrorReply, Failure, limits,
-    notifications::Class,
-    rdb::streams,
-    record::{
-        ConsumerState, GROUPS_END, GroupState, Pending, consumer_key, consumer_name_key, group_key, id_of_key, pending_key,
-        pending_of_consumer_key,
+    ErrorReply, Failure,
+    format::{
+        rdb::streams,
+        record::{
+            ConsumerState, GROUPS_END, GroupState, Pending, consumer_key, consumer_name_key, group_key, id_of_key, pending_key,
+            pending_of_consumer_key,
+        },
     },
-    stream_id::StreamId,
+    limits,
+    protocol::stream_id::StreamId,
+    view::notifications::Class,
 };
 use bytes::{Buf, Bytes};
 use std::{

@@ -2,8 +2,9 @@
 
 use super::{Members, View};
 use crate::{
-    Failure, ReadError, limits,
-    record::{self, Kind, NAMED_BEGIN, NAMED_END},
+    Failure, ReadError,
+    format::record::{self, Kind, NAMED_BEGIN, NAMED_END},
+    limits,
 };
 use bytes::{Buf, BufMut, Bytes};
 use std::ops::{ControlFlow, RangeInclusive};

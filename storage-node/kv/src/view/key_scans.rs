@@ -1,7 +1,7 @@
 //! Walks over the keys of a database. They read the heads of records, and no value.
 
 use super::{KeyVisitor, View};
-use crate::{Failure, Family, Read, record::Head};
+use crate::{Failure, Family, Read, format::record::Head};
 use std::ops::ControlFlow;
 use strata_base::SlotRange;
 

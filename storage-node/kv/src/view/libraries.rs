@@ -3,8 +3,8 @@
 use super::View;
 use crate::{
     Effect, Failure, Family, Read, ReadError,
-    record::{LIBRARIES_BEGIN, LIBRARIES_END, library_key, shared_key},
-    script::Library,
+    command::scripting::Library,
+    format::record::{LIBRARIES_BEGIN, LIBRARIES_END, library_key, shared_key},
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

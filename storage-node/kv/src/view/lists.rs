@@ -7,8 +7,9 @@
 
 use super::{Members, View, hashes::PLAIN};
 use crate::{
-    ErrorReply, Failure, ReadError, limits,
-    record::{self, Kind},
+    ErrorReply, Failure, ReadError,
+    format::record::{self, Kind},
+    limits,
 };
 use bytes::Bytes;
 use std::{collections::VecDeque, ops::ControlFlow};

@@ -3,7 +3,7 @@
 use super::View;
 use crate::{
     Family, Read, ReadError,
-    record::{self, Record},
+    format::record::{self, Record},
 };
 use bytes::Bytes;
 

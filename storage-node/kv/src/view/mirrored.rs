@@ -5,13 +5,15 @@
 use super::View;
 use crate::{
     Effect, ErrorReply, Failure, Family, ReadError,
-    change_stream::{Change, NoteKind},
-    error::shown,
+    format::{
+        change_stream::{Change, NoteKind},
+        mirror::MALFORMED,
+        record::{self, Due, Payload, Prefix, Record, SideKind, SideRecord},
+    },
     limits,
-    mirror::MALFORMED,
-    record::{self, Due, Payload, Prefix, Record, SideKind, SideRecord},
-    staging::Staging,
-    tiering::Wanted,
+    protocol::error::shown,
+    upkeep::tiering::Wanted,
+    view::staging::Staging,
 };
 use bytes::Bytes;
 use strata_base::Hlc;

@@ -1,12 +1,14 @@
-//! A command's part in the [change stream](crate::change_stream): it obeys the shard's role, and leaves a note behind each record.
+//! A command's part in the [change stream](crate::format::change_stream): it obeys the shard's role, and leaves a note behind each record.
 
 use super::View;
 use crate::{
     Effect, ErrorReply, Failure, Family, Read, ReadError,
-    change_stream::{self, Note, NoteKind, Role, STATE_KEY, State, VIRTUAL},
     command::Call,
-    mirror::ShardStatus,
-    record,
+    format::{
+        change_stream::{self, Note, NoteKind, Role, STATE_KEY, State, VIRTUAL},
+        mirror::ShardStatus,
+        record,
+    },
 };
 use bytes::Bytes;
 

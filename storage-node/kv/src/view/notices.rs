@@ -2,8 +2,8 @@
 
 use super::{Members, View};
 use crate::{
-    notifications::{self, Event, Notice},
-    record,
+    format::record,
+    view::notifications::{self, Event, Notice},
 };
 use bytes::Bytes;
 

@@ -6,9 +6,10 @@
 
 use super::{Members, View};
 use crate::{
-    Failure, ReadError, limits,
-    random::Stream,
-    record::{Elements, Payload},
+    Failure, ReadError,
+    format::record::{Elements, Payload},
+    limits,
+    view::random::Stream,
 };
 use bytes::Bytes;
 

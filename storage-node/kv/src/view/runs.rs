@@ -11,7 +11,7 @@
 use super::{Members, View, sorted_sets::corrupt};
 use crate::{
     Failure, Span,
-    record::{Elements, Kind, SCORED_BEGIN, SCORED_END, order_of, place_of_run, run_key, split_scored_key},
+    format::record::{Elements, Kind, SCORED_BEGIN, SCORED_END, order_of, place_of_run, run_key, split_scored_key},
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

@@ -3,7 +3,7 @@
 use super::{Members, View};
 use crate::{
     Failure,
-    record::{self, Kind},
+    format::record::{self, Kind},
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

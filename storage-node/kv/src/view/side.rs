@@ -2,8 +2,9 @@
 
 use super::View;
 use crate::{
-    Effect, ErrorReply, Failure, Family, Read, number,
-    record::{self, Due, SideKind, SideRecord},
+    Effect, ErrorReply, Failure, Family, Read,
+    format::record::{self, Due, SideKind, SideRecord},
+    protocol::number,
 };
 use bytes::Bytes;
 use strata_base::{

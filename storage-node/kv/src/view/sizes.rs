@@ -2,8 +2,9 @@
 
 use super::View;
 use crate::{
-    Failure, limits,
-    record::{Body, Payload, Record},
+    Failure,
+    format::record::{Body, Payload, Record},
+    limits,
 };
 use std::ops::ControlFlow;
 

@@ -2,8 +2,9 @@
 
 use super::{Members, View, elements::ElementVisitor};
 use crate::{
-    Failure, ReadError, ranges,
-    record::{self, Kind, SCORED_BEGIN, SCORED_END, order_of, scored_key},
+    Failure, ReadError,
+    format::record::{self, Kind, SCORED_BEGIN, SCORED_END, order_of, scored_key},
+    view::ranges,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

@@ -3,7 +3,7 @@
 use super::{View, check_key, strings::string_length};
 use crate::{
     ErrorReply, Failure, Family, Read,
-    record::{self, Body, Chunks, Payload, Prefix, Record},
+    format::record::{self, Body, Chunks, Payload, Prefix, Record},
 };
 use bytes::Bytes;
 use std::{

@@ -1,10 +1,10 @@
-//! A command's part in [staging](crate::staging): it counts what its last entry must hold, and shrinks that entry at its end.
+//! A command's part in [staging](crate::view::staging): it counts what its last entry must hold, and shrinks that entry at its end.
 
 use super::View;
 use crate::{
     Effect, ErrorReply, Failure, Family,
-    change_stream::Role,
-    staging::{self, Staging, last_entry},
+    format::change_stream::Role,
+    view::staging::{self, Staging, last_entry},
 };
 
 impl View<'_> {

@@ -6,8 +6,8 @@
 use super::{Members, View};
 use crate::{
     Failure,
-    expiry::Budget,
-    record::{self, Body, Kind, NAMED_BEGIN, NAMED_END, PENDING_BEGIN, PENDING_END, Record, Stale, Sweep},
+    format::record::{self, Body, Kind, NAMED_BEGIN, NAMED_END, PENDING_BEGIN, PENDING_END, Record, Stale, Sweep},
+    upkeep::expiry::Budget,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

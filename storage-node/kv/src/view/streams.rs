@@ -5,9 +5,10 @@
 
 use super::{Members, View, elements::ElementVisitor, hashes::PLAIN};
 use crate::{
-    ErrorReply, Failure, ReadError, limits,
-    record::{ENTRIES_END, Kind, StreamState, entry_key, id_of_key},
-    stream_id::StreamId,
+    ErrorReply, Failure, ReadError,
+    format::record::{ENTRIES_END, Kind, StreamState, entry_key, id_of_key},
+    limits,
+    protocol::stream_id::StreamId,
 };
 use bytes::{Buf, BufMut, Bytes};
 use std::ops::ControlFlow;

@@ -2,9 +2,10 @@
 
 use super::{View, check_key};
 use crate::{
-    Effect, ErrorReply, Failure, Family, Read, limits,
-    record::{self, Body, Chunks, Payload, Prefix, Record},
-    staging::Staging,
+    Effect, ErrorReply, Failure, Family, Read,
+    format::record::{self, Body, Chunks, Payload, Prefix, Record},
+    limits,
+    view::staging::Staging,
 };
 use bytes::Bytes;
 use std::ops::{ControlFlow, Range};

@@ -3,7 +3,7 @@
 use super::{Members, Side, Span, View};
 use crate::{
     Failure,
-    record::{Kind, name_of},
+    format::record::{Kind, name_of},
 };
 use std::ops::ControlFlow;
 

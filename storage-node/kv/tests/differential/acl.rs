@@ -8,7 +8,10 @@ use crate::{
     words,
 };
 use bytes::Bytes;
-use strata_kv::{Protocol, acl::Users, session::Node};
+use strata_kv::{
+    Protocol,
+    connection::{acl::Users, session::Node},
+};
 
 /// Rules that may follow each other in any order; some are refused.
 const RULES: &[&str] = &[

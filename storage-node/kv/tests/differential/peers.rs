@@ -14,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, path::Path};
-use strata_kv::{Protocol, acl::UserFile};
+use strata_kv::{Protocol, connection::acl::UserFile};
 
 const REQUESTS: usize = 10_000;
 

@@ -3,7 +3,7 @@
 use crate::{Ours, seed, server::Server, show, stream::Random, words};
 use strata_kv::{
     Protocol,
-    session::{Port, Session},
+    connection::session::{Port, Session},
 };
 
 /// What may stand in a transaction, and between two of them. `K` is a key; all are of one slot, and each reply has one order.

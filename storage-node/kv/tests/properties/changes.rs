@@ -4,7 +4,10 @@ use super::table::{Client, Table};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use strata_base::{SlotRange, StreamRole};
-use strata_kv::{Protocol, Reply, change_stream::Change, record};
+use strata_kv::{
+    Protocol, Reply,
+    format::{change_stream::Change, record},
+};
 
 type Value = BTreeMap<Bytes, Bytes>;
 

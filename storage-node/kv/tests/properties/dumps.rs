@@ -4,7 +4,7 @@ use super::{Random, Shard, check_whole};
 use bytes::Bytes;
 use proptest::prelude::*;
 use strata_base::Hlc;
-use strata_kv::{Reply, command, rdb};
+use strata_kv::{Reply, command, format::rdb};
 
 /// Payloads that Redis and Valkey wrote, without their checksums: the value, and the version that says what its type means.
 fn payloads() -> Vec<(Vec<u8>, u16)> {

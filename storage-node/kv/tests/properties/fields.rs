@@ -5,7 +5,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use strata_base::Hlc;
-use strata_kv::{Reply, View, command, expiry};
+use strata_kv::{Reply, View, command, upkeep::expiry};
 
 /// What requests about them look like, as in [`super::stream`].
 pub const TEMPLATES: &[&str] = &[

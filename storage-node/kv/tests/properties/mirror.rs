@@ -6,13 +6,14 @@ use strata_base::{
     StreamRole::{self, Primary, Standby, Successor},
 };
 use strata_kv::{
-    Failure, ReadError, Reply,
-    change_stream::{NoteKind, Wanted, end_of},
-    command,
+    Failure, ReadError, Reply, command,
+    format::{
+        change_stream::{NoteKind, Wanted, end_of},
+        mirror::{Batch, Page, Plan, ShardStatus, Trouble, plan},
+        record::Stub,
+    },
     limits::{MIRROR_FLUSH_KEYS_MAX, MIRROR_THAWS_MAX},
-    mirror::{Batch, Page, Plan, ShardStatus, Trouble, plan},
-    record::Stub,
-    tiering::{self, Old, Search, Segment, Uploaded},
+    upkeep::tiering::{self, Old, Search, Segment, Uploaded},
 };
 
 fn table(stream: u64, shards: u16, role: StreamRole) -> Table {

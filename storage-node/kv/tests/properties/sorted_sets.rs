@@ -7,7 +7,7 @@ use std::cell::Cell;
 use strata_base::Hlc;
 use strata_kv::{
     Effect, Family, Layout, Overlay, Read, ReadError, Reply, View, Visitor, command,
-    record::{self, Body, Collection, Elements, Kind, Packed, Record},
+    format::record::{self, Body, Collection, Elements, Kind, Packed, Record},
     testing::MapStore,
 };
 

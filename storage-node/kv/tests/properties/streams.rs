@@ -5,7 +5,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::Hlc;
-use strata_kv::{Reply, StreamId, View, command, record::StreamState};
+use strata_kv::{Reply, StreamId, View, command, format::record::StreamState};
 
 pub fn a_state() -> impl Strategy<Value = StreamState> {
     any::<([(u64, u64); 3], u64, u32, u64)>().prop_map(|(ids, added, numbers, others)| {

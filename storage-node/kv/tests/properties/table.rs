@@ -6,13 +6,15 @@ use std::{collections::BTreeMap, ops::ControlFlow};
 use strata_base::{FeatureLevel, Hlc, SlotRange, StreamRole};
 use strata_kv::{
     Effect, Facts, Family, Overlay, Read, Reply, View,
-    change_stream::{Change, Wanted, changes_of, settle},
     command::{self, Call, Run},
-    entry::Entry,
-    expiry,
-    record::{Body, Chunks, Collection, DATABASES, Elements, Keyspace, Payload, Prefix, Record},
-    staging::{self, Staging},
+    format::{
+        change_stream::{Change, Wanted, changes_of, settle},
+        entry::Entry,
+        record::{Body, Chunks, Collection, DATABASES, Elements, Keyspace, Payload, Prefix, Record},
+    },
     testing::MapStore,
+    upkeep::expiry,
+    view::staging::{self, Staging},
 };
 
 type Rows = Vec<(Vec<u8>, Bytes)>;
@@ -151,13 +153,17 @@ fn scan(store: &MapStore, family: Family, from: &[u8], to: &[u8], skipped: usize
 /// A client that sends random requests, some of them as transactions.
 pub struct Client {
     requests: super::Requests,
-    session: strata_kv::session::Session,
+    session: strata_kv::connection::session::Session,
     pub random: Random,
 }
 
 impl Client {
     pub fn new(seed: u64, table: &Table) -> Client {
-        let mut session = strata_kv::session::Session::new(1, strata_kv::session::Port::Plain, &strata_kv::testing::FixedNode::default());
+        let mut session = strata_kv::connection::session::Session::new(
+            1,
+            strata_kv::connection::session::Port::Plain,
+            &strata_kv::testing::FixedNode::default(),
+        );
         session.keyspace = Keyspace::of(table.shards[0].0);
         Client { requests: super::Requests::new(seed, super::fields::TEMPLATES), session, random: Random(!seed) }
     }

@@ -4,9 +4,10 @@ use bytes::Bytes;
 use std::{cell::Cell, collections::BTreeSet, ops::ControlFlow};
 use strata_base::{FeatureLevel, Hlc};
 use strata_kv::{
-    Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor, command, expiry, limits,
-    staging::{self, Staging},
+    Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor, command, limits,
     testing::MapStore,
+    upkeep::expiry,
+    view::staging::{self, Staging},
 };
 
 #[derive(Clone, Default)]

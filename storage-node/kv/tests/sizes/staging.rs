@@ -2,7 +2,7 @@
 
 use super::shard::{Shard, parse, words};
 use strata_base::FeatureLevel;
-use strata_kv::{ErrorReply, Failure, ReadError, Reply, limits, staging::Staging};
+use strata_kv::{ErrorReply, Failure, ReadError, Reply, limits, view::staging::Staging};
 
 /// A shard whose entries take 6 kB, with a value of each kind under the tag `{t}`.
 fn with_small_entries() -> Shard {

@@ -4,7 +4,7 @@ use crate::shard::{Shard, words};
 use strata_base::SlotRange;
 use strata_kv::{
     Reply,
-    trim::{self, ForeignKeys},
+    upkeep::trim::{self, ForeignKeys},
 };
 
 /// The tag `b` stays. `a` and `d` are foreign, and so are their elements and a key that is due.

@@ -4,7 +4,7 @@ use super::shard::{Shard, parse, words};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::SlotRange;
-use strata_kv::{Reply, command::scan::Tickets, watches};
+use strata_kv::{Reply, command::scan::Tickets, connection::watches};
 
 /// A number that looks random.
 fn scattered(number: usize) -> usize {
@@ -133,7 +133,7 @@ fn a_watched_absent_key_that_comes_and_goes_stops_exec() {
         [(&["SET other v", "FLUSHALL", "DEL k"][..], true), (&["SET k v", "DEL k"], false), (&["SET k v", "FLUSHALL"], false)]
     {
         let (mut shard, mut tickets, node, mut drawn) = (Shard::new(), watches::Tickets::default(), FixedNode::default(), 0..);
-        let mut session = strata_kv::session::Session::new(1, Default::default(), &node);
+        let mut session = strata_kv::connection::session::Session::new(1, Default::default(), &node);
         let replies = [&["WATCH k"], between, &["MULTI", "SET k mine", "EXEC"]].concat().into_iter().map(|line| {
             answer(parse(line).arguments, (&mut session, &node), |call| {
                 if !tickets.hold_for(call, SlotRange::ALL) {

@@ -1,6 +1,6 @@
 use super::*;
 use std::{fmt::Write as _, path::Path};
-use strata_kv::rdb::kind;
+use strata_kv::format::rdb::kind;
 
 fn file(name: &str) -> Vec<u8> {
     std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(name)).expect("it is there")

@@ -14,8 +14,8 @@ use strata_archive::{
 use strata_base::Hlc;
 use strata_engine::tablet::{Tablet, TabletFamily};
 use strata_kv::{
-    record::{self, Stub},
-    tiering::{Segment, Wanted},
+    format::record::{self, Stub},
+    upkeep::tiering::{Segment, Wanted},
 };
 
 /// Maximum number of segments in memory.

@@ -16,7 +16,7 @@ use strata_founding::{
     Moment, Role, Settings, Wish,
     limits::{RETENTION_MILLIS_MIN, SHARDS_MAX},
 };
-use strata_kv::settings::KEEPALIVE_SECONDS;
+use strata_kv::connection::settings::KEEPALIVE_SECONDS;
 use strata_node_api::ArchivePlace;
 
 /// The heading of the flags about buckets in `--help`.

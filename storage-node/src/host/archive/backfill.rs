@@ -37,7 +37,7 @@ use strata_archive::{
 };
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::{Attachment, Supply, Tablet, TabletFamily};
-use strata_kv::{Facts, shared};
+use strata_kv::{Facts, connection::shared};
 use strata_node_api::SourceNeed;
 
 /// The backfill of a node.

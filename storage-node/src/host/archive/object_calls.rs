@@ -16,7 +16,7 @@ use strata_archive::{
     },
 };
 use strata_base::ShardId;
-use strata_kv::record::Stub;
+use strata_kv::format::record::Stub;
 
 /// The requests of a node.
 #[derive(Default)]

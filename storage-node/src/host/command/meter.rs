@@ -7,7 +7,7 @@ use std::{
     cell::{Cell, OnceCell, RefCell},
     sync::Arc,
 };
-use strata_kv::{Failure, Family, Read, ReadError, Reply, View, Visitor, command::Call, record::Stub, tiering::Frame};
+use strata_kv::{Failure, Family, Read, ReadError, Reply, View, Visitor, command::Call, format::record::Stub, upkeep::tiering::Frame};
 
 /// How a command is metered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 //! Each command on a loop is short, but thousands of scripts in a row would hold back heartbeats until the followers hold an election.
 
 use std::time::Duration;
-use strata_kv::script::CpuClock;
+use strata_kv::command::scripting::CpuClock;
 
 /// The slice of the first shard of a turn that needs all of it.
 const SLICE: Duration = Duration::from_millis(10);

@@ -18,7 +18,7 @@ use strata_archive::{
 };
 use strata_base::{Epoch, Hlc, PeerId, ShardId, StoreId};
 use strata_engine::tablet::Tablet;
-use strata_kv::record::Stub;
+use strata_kv::format::record::Stub;
 use strata_node_api::{Answer, ArchiveClaim, MemberChange, OrderKind, ShardOrigin, Table, TableShard};
 
 /// A message, by the kind of its receiver.

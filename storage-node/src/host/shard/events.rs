@@ -15,7 +15,7 @@ use std::sync::{Arc, atomic::Ordering};
 use strata_archive::write::log::Position;
 use strata_base::{ShardId, StoreId};
 use strata_engine::tablet::{Tablet, TabletDigest};
-use strata_kv::{change_stream, changes, command::Run};
+use strata_kv::{command::Run, connection::changes, format::change_stream};
 use strata_raft_group::Place;
 
 impl<T> ShardTurn<'_, T> {

@@ -3,7 +3,7 @@
 use super::{context::LoopContext, replica::Replica};
 use crate::limits;
 use strata_base::TableId;
-use strata_kv::{Evaluation, Facts, change_stream, staging::Staging};
+use strata_kv::{Evaluation, Facts, format::change_stream, view::staging::Staging};
 
 impl<T> LoopContext<'_, T> {
     /// What anything knows that is evaluated in a shard.

@@ -22,7 +22,7 @@ use strata_engine::{
     EngineError,
     tablet::{Tablet, TabletChange, TabletFamily, TabletStore},
 };
-use strata_kv::{AllCounts, tiering};
+use strata_kv::{AllCounts, upkeep::tiering};
 
 /// A tablet to make.
 pub struct Making {
@@ -156,7 +156,7 @@ mod tests {
     use crate::bridge::ViewReader;
     use strata_base::Hlc;
     use strata_engine::tablet::{MemoryTablet, TabletFamily};
-    use strata_kv::{Read, tiering::Segment};
+    use strata_kv::{Read, upkeep::tiering::Segment};
 
     #[test]
     fn a_tablet_from_another_archive_says_where_its_segments_lie() {

@@ -32,7 +32,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::TabletChange;
-use strata_kv::{Overlay, record::Stub, watches::Tickets};
+use strata_kv::{Overlay, connection::watches::Tickets, format::record::Stub};
 use strata_raft_group::Place;
 use thaw::Thawing;
 use trim::Trim;

@@ -45,7 +45,7 @@ impl Client {
     }
 
     pub(super) fn sees_node_roles(&self) -> bool {
-        strata_kv::session::sees_node_roles(&self.library)
+        strata_kv::connection::session::sees_node_roles(&self.library)
     }
 
     pub(super) fn origin(&self) -> Vec<u8> {

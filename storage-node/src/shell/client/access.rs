@@ -19,7 +19,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
-use strata_kv::acl::UserFile;
+use strata_kv::connection::acl::UserFile;
 
 /// What the files say now.
 pub struct ClientAccess {

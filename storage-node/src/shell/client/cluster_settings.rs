@@ -17,10 +17,12 @@ use std::{
 };
 use strata_kv::{
     ErrorReply, Reply,
-    acl::{DEFAULT_USER, Declaration, ParsedUsers, UserFile, Users},
-    notifications::Notifications,
-    session::{Port, Session},
-    shared::{self, NOTIFICATIONS, USERS},
+    connection::{
+        acl::{DEFAULT_USER, Declaration, ParsedUsers, UserFile, Users},
+        session::{Port, Session},
+        shared::{self, NOTIFICATIONS, USERS},
+    },
+    view::notifications::Notifications,
 };
 use tokio::time::interval;
 

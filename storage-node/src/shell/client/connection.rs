@@ -44,11 +44,12 @@ use std::{
 };
 use strata_kv::{
     ErrorReply, Reply,
-    command::{self, Call, Keys, Run},
-    pubsub,
-    resp::ProtocolError,
-    script,
-    session::{Port, QUEUED, Session},
+    command::{self, Call, Keys, Run, scripting},
+    connection::{
+        pubsub,
+        session::{Port, QUEUED, Session},
+    },
+    protocol::resp::ProtocolError,
 };
 use tokio::time::Instant;
 use tracing::Instrument;
@@ -134,7 +135,7 @@ pub struct Connection {
     /// What the node knows of its cache, if it has one.
     pub tracker: Option<Tracker>,
     /// The scripts that it has used lately.
-    pub scripts: script::RecentScripts,
+    pub scripts: scripting::RecentScripts,
     /// The random numbers of its reads.
     pub rng: fastrand::Rng,
     /// Whether its session was made before the node knew the users.
@@ -331,7 +332,7 @@ impl Connection {
     /// Serves a call: answers it, or has it begun. Breaks where nothing more is served.
     async fn serve_call(&mut self, call: Call, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<ControlFlow<()>> {
         let mut call = self.resolve_script(call, pipeline);
-        if script::needs_libraries(&call) {
+        if scripting::needs_libraries(&call) {
             match Box::pin(self.resolve_function(call, pipeline, output)).await? {
                 Ok(resolved) => call = resolved,
                 Err(refusal) => {
@@ -495,7 +496,7 @@ impl Connection {
 
     /// Every library of functions, or why there is none to be had.
     async fn libraries(&mut self) -> Result<Reply, Reply> {
-        match self.route_in_table(Port::Plain, script::libraries_call()).await {
+        match self.route_in_table(Port::Plain, scripting::libraries_call()).await {
             refusal @ Reply::Error(_) => Err(refusal),
             libraries => Ok(libraries),
         }

@@ -19,7 +19,7 @@ use std::{
     task::{Context, Poll},
     time::Duration,
 };
-use strata_kv::session::ClientMemory;
+use strata_kv::connection::session::ClientMemory;
 use tokio::time::timeout;
 
 /// What a connection's socket waits for.

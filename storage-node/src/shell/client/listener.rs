@@ -23,7 +23,7 @@ use std::{
     sync::{Arc, PoisonError, atomic::Ordering::Relaxed},
     time::Duration,
 };
-use strata_kv::session::{Port, Session};
+use strata_kv::connection::session::{Port, Session};
 use strata_telemetry::listen;
 use tokio::{
     io::AsyncWriteExt,

@@ -11,10 +11,11 @@ use std::sync::{Arc, OnceLock, PoisonError, Weak, atomic::AtomicBool};
 use strata_base::TableId;
 use strata_kv::{
     ErrorReply, LocalNode, Lookups, Reply,
-    command::Call,
-    script::{Allowance, Need, RunningScript},
-    session::Session,
-    settings::STREAM_BLOCK_ENTRIES,
+    command::{
+        Call,
+        scripting::{Allowance, Need, RunningScript},
+    },
+    connection::{session::Session, settings::STREAM_BLOCK_ENTRIES},
 };
 
 /// There is one in a process. The host starts before clients are served, so their side is attached later.

@@ -17,14 +17,18 @@ use std::{
 use strata_base::FeatureLevel;
 use strata_kv::{
     AllCounts, ErrorReply, Reply,
-    acl::Users,
-    command::scan::Tickets,
-    pubsub::{Listeners, Publication},
-    script::{LibraryCache, Memory, RunningScript},
-    session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Session, node_id},
-    settings::Settings,
-    shared::CHANGED,
-    statistics::Statistics,
+    command::{
+        scan::Tickets,
+        scripting::{LibraryCache, Memory, RunningScript},
+    },
+    connection::{
+        acl::Users,
+        pubsub::{Listeners, Publication},
+        session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Session, node_id},
+        settings::Settings,
+        shared::CHANGED,
+        statistics::Statistics,
+    },
 };
 
 /// Counters of a node's clients.

@@ -25,11 +25,12 @@ use std::{
 };
 use strata_kv::{
     Reply,
-    command::{Call, monitor},
-    pubsub::{Listeners, Publication},
-    script::Scripts,
-    session::Session,
-    tracking::{Invalidation, Trackers},
+    command::{Call, monitor, scripting::Scripts},
+    connection::{
+        pubsub::{Listeners, Publication},
+        session::Session,
+        tracking::{Invalidation, Trackers},
+    },
 };
 use tokio::sync::{broadcast, oneshot};
 

@@ -16,7 +16,7 @@ use std::{
     time::Duration,
 };
 use strata_base::ShardId;
-use strata_kv::{changes, session::Port, tracking::Trackers};
+use strata_kv::connection::{changes, session::Port, tracking::Trackers};
 use tokio::{
     sync::{Notify, watch},
     time::{timeout, timeout_at},

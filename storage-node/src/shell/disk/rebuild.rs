@@ -25,9 +25,11 @@ use strata_engine::{
 };
 use strata_kv::{
     AllCounts,
-    change_stream::STATE_KEY,
-    record::{Body, DATABASES, Due, Prefix, Record, due_key},
-    shared,
+    connection::shared,
+    format::{
+        change_stream::STATE_KEY,
+        record::{Body, DATABASES, Due, Prefix, Record, due_key},
+    },
 };
 
 /// Maximum size of the entries that are read at once, in bytes.

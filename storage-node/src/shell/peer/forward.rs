@@ -30,11 +30,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strata_base::{ShardId, StoreId};
 use strata_kv::{
     ErrorReply, Reply,
-    acl::Rights,
     command::{Call, Run},
-    record::DATABASES,
-    resp::ARGUMENT_BYTES,
-    transaction,
+    connection::{acl::Rights, transaction},
+    format::record::DATABASES,
+    protocol::resp::ARGUMENT_BYTES,
 };
 use strata_telemetry::spans;
 use tokio::{

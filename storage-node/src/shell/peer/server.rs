@@ -18,7 +18,7 @@ use crate::{
 };
 use std::{path::PathBuf, sync::Arc};
 use strata_base::StoreId;
-use strata_kv::script::sha1_hex;
+use strata_kv::command::scripting::sha1_hex;
 use tokio::{sync::mpsc, task::JoinSet};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};

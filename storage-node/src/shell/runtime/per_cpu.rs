@@ -1,7 +1,7 @@
 //! Counters that every command writes. Each CPU has its own stripe, so that no cache line travels between cores.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-pub use strata_kv::statistics::STRIPES;
+pub use strata_kv::connection::statistics::STRIPES;
 
 /// The stripe of the CPU that runs the caller. A thread may move at any time, so a stripe still needs atomics or a lock.
 pub fn stripe() -> usize {

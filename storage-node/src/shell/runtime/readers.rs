@@ -113,7 +113,7 @@ fn threads<W: Send + 'static>(name: &str, priority: Priority, threads: usize, wo
         drop(
             Builder::new()
                 .name(name.to_owned())
-                .stack_size(strata_kv::script::STACK_BYTES)
+                .stack_size(strata_kv::command::scripting::STACK_BYTES)
                 .spawn(move || {
                     if priority == Priority::Low {
                         lower_thread_priority();
@@ -138,7 +138,7 @@ fn next<W>(queue: &Receiver<W>, polling: &Mutex<()>) -> Option<W> {
         }
         // It sleeps without the lock, so that each of the others finds out that it is idle, too.
         drop(alone);
-        strata_kv::script::release_state();
+        strata_kv::command::scripting::release_state();
         queue.recv().ok()
     })
 }

@@ -145,7 +145,7 @@ fn worker<S: Send + 'static, W: Send + 'static>(name: &str, fatal: &Fatal, state
 
 /// A thread that panics ends the process: the others would go on, and make the node look well.
 pub fn spawn(name: String, fatal: Fatal, run: impl FnOnce() + Send + 'static) {
-    let builder = Builder::new().name(name.clone()).stack_size(strata_kv::script::STACK_BYTES);
+    let builder = Builder::new().name(name.clone()).stack_size(strata_kv::command::scripting::STACK_BYTES);
     let run = move || catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| fatal.raise(format!("the thread {name} panicked, exiting")));
     drop(builder.spawn(run).expect("the system starts a thread"));
 }

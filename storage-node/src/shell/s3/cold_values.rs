@@ -27,8 +27,8 @@ use strata_archive::{
 };
 use strata_kv::{
     ErrorReply,
-    record::describe_key,
-    tiering::{Frame, Wanted},
+    format::record::describe_key,
+    upkeep::tiering::{Frame, Wanted},
 };
 use tokio::time::timeout;
 use tracing::{Instrument, Span};

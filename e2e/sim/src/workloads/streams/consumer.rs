@@ -13,7 +13,7 @@ use crate::{
     violation::Violation,
 };
 use strata_base::{Hlc, SLOT_COUNT, SlotRange, TableId};
-use strata_kv::{StreamId, change_stream::NoteKind};
+use strata_kv::{StreamId, format::change_stream::NoteKind};
 use strata_node::change_stream::Audience;
 
 #[derive(Default)]

@@ -15,9 +15,11 @@ use crate::{
 use strata_base::{FeatureLevel, Hlc, SlotRange, TableId};
 use strata_kv::{
     Reply, StreamId,
-    change_stream::{Role, hlc_of},
     command::{self, mirror::status_call},
-    mirror::{Batch, Page, Pass, Plan, ReadRequest, ShardStatus, plan},
+    format::{
+        change_stream::{Role, hlc_of},
+        mirror::{Batch, Page, Pass, Plan, ReadRequest, ShardStatus, plan},
+    },
 };
 use strata_node::change_stream::{Audience, limits};
 

@@ -18,7 +18,10 @@ use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{FeatureLevel, Hlc, PeerId, ShardId, SlotRange, StreamRole, TableId};
 use strata_engine::tablet::{Tablet, TabletFamily};
-use strata_kv::{Counts, Reply, change_stream::Role, command, record};
+use strata_kv::{
+    Counts, Reply, command,
+    format::{change_stream::Role, record},
+};
 use strata_node_api::{Catalog, Member, MemberRole, Split, Table, TableShard, TableState};
 
 /// Maximum number of shards of each table.

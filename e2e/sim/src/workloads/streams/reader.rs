@@ -25,7 +25,7 @@ use strata_archive::{
 use strata_base::{Hlc, ShardId, SlotRange, TableId};
 use strata_kv::{
     Reply, StreamId,
-    change_stream::{Change, end_of, hlc_before},
+    format::change_stream::{Change, end_of, hlc_before},
 };
 use strata_node::change_stream::{Answer, Archived, Audience, Cursor, Stop, limits};
 

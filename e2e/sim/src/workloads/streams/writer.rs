@@ -16,7 +16,7 @@ use fastrand::Rng;
 use std::collections::BTreeMap;
 use strata_base::SlotRange;
 use strata_e2e::history::Call;
-use strata_kv::{Reply, slot::slot_of};
+use strata_kv::{Reply, protocol::slot::slot_of};
 
 /// What they do beside the [`mixture`]. `@` and `K` are keys of one slot, `T` is a time to live, and `L` a value that small entries must stage.
 const COMMANDS: &[&str] = &[

@@ -1,12 +1,14 @@
-//! `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`, and the subcommands around it. See [`crate::tracking`].
+//! `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`, and the subcommands around it. See [`crate::connection::tracking`].
 
 use crate::{
     ErrorReply, Failure, Reply,
     command::{Keys, Run, Spec},
-    error::shown,
-    limits, number,
-    session::{Node, Session},
-    tracking::{Mode, Tracking},
+    connection::{
+        session::{Node, Session},
+        tracking::{Mode, Tracking},
+    },
+    limits,
+    protocol::{error::shown, number},
 };
 use bytes::Bytes;
 

@@ -1,7 +1,7 @@
 //! Tickets: cursors of SCAN that stand for a key within a hash tag. Only the node that gave one out knows its key.
 
 use super::{Cursor, FROM_KEY};
-use crate::{Reply, command::Call, limits, record};
+use crate::{Reply, command::Call, format::record, limits};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 use super::unreadable::Unreadable;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Hlc, IncarnationId, ShardId};
-use strata_kv::tiering::{Live, Segment, Uploaded};
+use strata_kv::upkeep::tiering::{Live, Segment, Uploaded};
 use strata_node_api::Frozen;
 
 #[derive(Default)]

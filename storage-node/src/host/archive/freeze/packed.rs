@@ -10,8 +10,8 @@ use strata_archive::{
 };
 use strata_engine::tablet::TabletRead;
 use strata_kv::{
-    record::{Record, Stub},
-    tiering::{self, Live, Search, Segment, Uploaded},
+    format::record::{Record, Stub},
+    upkeep::tiering::{self, Live, Search, Segment, Uploaded},
 };
 
 /// The sizes of a walk's pieces of work.

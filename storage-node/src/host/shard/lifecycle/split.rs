@@ -22,7 +22,7 @@ use strata_base::{
     ShardId, SlotRange,
     planted::{Mistake, planted},
 };
-use strata_kv::trim::{foreign_ranges, ranges_of};
+use strata_kv::upkeep::trim::{foreign_ranges, ranges_of};
 use strata_node_api::{SplitPoint, SplitWork};
 use strata_raft_group::{Committed, Payload};
 

@@ -20,7 +20,7 @@ use bytes::Bytes;
 
 use strata_base::Epoch;
 use strata_engine::tablet::{TabletChange, TabletFamily};
-use strata_kv::record::split_segment_key;
+use strata_kv::format::record::split_segment_key;
 use strata_node_api::MemberChange;
 use strata_raft_group::{Committed, Payload};
 

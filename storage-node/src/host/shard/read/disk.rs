@@ -40,8 +40,8 @@ use strata_engine::tablet::{Access, Reach, Tablet, TabletMoment};
 use strata_kv::{
     Evaluation, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor,
     command::{Call, Run, waitarchived::LogArchived},
-    record::Stub,
-    tiering::{self, Frame, Wanted, WithFrames},
+    format::record::Stub,
+    upkeep::tiering::{self, Frame, Wanted, WithFrames},
 };
 
 /// The right to read a tablet at any later moment: when it was given, this node led, and nobody else could.

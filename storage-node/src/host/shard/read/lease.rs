@@ -40,9 +40,10 @@ use strata_base::{
 };
 use strata_engine::tablet::{Reach, Tablet};
 use strata_kv::{
-    AllCounts, Facts, ReadError, Reply, change_stream, changes,
+    AllCounts, Facts, ReadError, Reply,
     command::{self, Call, Run},
-    watches,
+    connection::{changes, watches},
+    format::change_stream,
 };
 use strata_raft_group::Role;
 
@@ -66,7 +67,7 @@ pub struct ReadLease {
     counts: Mutex<AllCounts>,
     /// How many records it may visit.
     records_at_once: usize,
-    script_clock: Option<strata_kv::script::CpuClock>,
+    script_clock: Option<strata_kv::command::scripting::CpuClock>,
     /// Seeds the random numbers of commands, each with the next.
     draws: AtomicU64,
     /// Whether somebody read, or wanted to, since the host looked last.

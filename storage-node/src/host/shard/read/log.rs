@@ -15,7 +15,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::EngineError;
-use strata_kv::{ErrorReply, Reply, entry::Entry};
+use strata_kv::{ErrorReply, Reply, format::entry::Entry};
 
 /// A read of applied entries. These never change, so it may happen at any later time.
 pub struct LogRead<T> {
@@ -34,7 +34,7 @@ pub struct LogRead<T> {
     applied: (u64, Hlc),
 }
 
-/// Takes a call of which [`is_for_host`](strata_kv::change_stream::is_for_host) holds.
+/// Takes a call of which [`is_for_host`](strata_kv::format::change_stream::is_for_host) holds.
 pub(in crate::host::shard) fn on_call<T>(
     replica: &mut Replica<T>,
     cx: &mut LoopContext<'_, T>,

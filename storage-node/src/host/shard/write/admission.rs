@@ -4,7 +4,10 @@ use super::prefetch::Purpose;
 use crate::host::shard::context::LoopContext;
 use strata_archive::write::log::Fence;
 use strata_base::planted::{Mistake, planted};
-use strata_kv::{ErrorReply, command::Spec, script::Shortage};
+use strata_kv::{
+    ErrorReply,
+    command::{Spec, scripting::Shortage},
+};
 
 impl<T> LoopContext<'_, T> {
     /// Whether this node may propose anything of its own accord, such as documents to agree on.

@@ -26,7 +26,7 @@ use std::{
     ops::{Bound, RangeBounds},
 };
 use strata_base::planted::{Mistake, planted};
-use strata_kv::{Effect, Family, Reply, command::Call, record::Keyspace};
+use strata_kv::{Effect, Family, Reply, command::Call, format::record::Keyspace};
 
 /// How long a line waits for a woken command that had no memory for its reply, in milliseconds.
 const ABSENCE_MILLIS_MAX: u64 = 200;

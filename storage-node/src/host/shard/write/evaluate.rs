@@ -27,7 +27,8 @@ use strata_base::{
 };
 use strata_engine::tablet::Tablet;
 use strata_kv::{
-    Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View, command::Run, entry::Entry, pubsub::Publication, reply_codec,
+    Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View, command::Run, connection::pubsub::Publication,
+    format::entry::Entry, protocol::reply_codec,
 };
 
 /// What one round came to.

@@ -13,7 +13,7 @@ use crate::{
 };
 use bytes::Bytes;
 use strata_engine::tablet::{TabletChange, TabletFamily};
-use strata_kv::expiry::{Work, cost_of_entry};
+use strata_kv::upkeep::expiry::{Work, cost_of_entry};
 
 /// The progress of expiry in a shard that this node leads.
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! The leader's side of [client-side caching](strata_kv::changes): it tells other nodes which keys it has changed.
+//! The leader's side of [client-side caching](strata_kv::connection::changes): it tells other nodes which keys it has changed.
 //!
 //! It keeps a log only while somebody asks. A question waits until there is a change, or for a moment. An answer that names no key says that a cache
 //! is still good, so it passes a read barrier first.
@@ -12,7 +12,7 @@ use crate::{
     limits,
 };
 use strata_engine::tablet::{TabletChange, TabletFamily};
-use strata_kv::changes::ChangeLog;
+use strata_kv::connection::changes::ChangeLog;
 
 /// What a leader keeps while nodes ask for its changes.
 pub(crate) struct Changes<T> {

@@ -7,9 +7,13 @@ use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::planted::{Mistake, planted};
 use strata_kv::{
-    Evaluation, Facts, Failure, ReadError, View, change_stream, expiry,
-    tiering::{self, Frame, Segment, Uploaded, Wanted},
-    trim::{self, ForeignKeys},
+    Evaluation, Facts, Failure, ReadError, View,
+    format::change_stream,
+    upkeep::{
+        expiry,
+        tiering::{self, Frame, Segment, Uploaded, Wanted},
+        trim::{self, ForeignKeys},
+    },
 };
 
 /// A step; cheap to clone.

@@ -16,7 +16,7 @@ use strata_base::{
     Hlc,
     planted::{Mistake, planted},
 };
-use strata_kv::{Reply, RequestId, reply_codec};
+use strata_kv::{Reply, RequestId, protocol::reply_codec};
 
 /// The size of a mark without its reply: number(2) length(4).
 const HEAD_BYTES: usize = 6;

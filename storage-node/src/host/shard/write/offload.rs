@@ -31,7 +31,7 @@ use crate::{
 use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::Access;
-use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View, command::Call, staging};
+use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View, command::Call, view::staging};
 
 /// What the queue of a shard waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]

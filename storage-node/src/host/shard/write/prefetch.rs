@@ -30,7 +30,7 @@ use job::{Address, Reads};
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::planted::{Mistake, planted};
 use strata_engine::tablet::{ReadSet, Tablet, TabletChange};
-use strata_kv::record::Keyspace;
+use strata_kv::format::record::Keyspace;
 
 /// The work that a prefetch is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -208,7 +208,7 @@ impl<T> LoopContext<'_, T> {
             Maintenance::Due(work) => {
                 // One prefetch serves several steps.
                 let records_max = limits::EXPIRY_PREFETCH_RECORDS.max(work.records_max);
-                let work = strata_kv::expiry::Work { records_max, ..work.clone() };
+                let work = strata_kv::upkeep::expiry::Work { records_max, ..work.clone() };
                 work.split(limits::EXPIRY_PREFETCH_JOBS).map(Reads::Expiry).collect()
             }
             step => vec![Reads::Step(step.clone())],

@@ -1,4 +1,4 @@
-//! Writes that are too large for one entry: their leader proposes the [staged](strata_kv::staging) entries a few at a time, and then the last one.
+//! Writes that are too large for one entry: their leader proposes the [staged](strata_kv::view::staging) entries a few at a time, and then the last one.
 //!
 //! The shard's queue waits meanwhile, as for any write that is evaluated [aside](super::offload), and reads go on. Until the last entry is proposed the
 //! write has certainly no effect. If it is given up, by its deadline or with the leadership, the expiry step reclaims its rows.

@@ -1,4 +1,4 @@
-//! When a leader [trims](strata_kv::trim) the keys outside its slots. Every new leader looks for some: a restore may bring them back.
+//! When a leader [trims](strata_kv::upkeep::trim) the keys outside its slots. Every new leader looks for some: a restore may bring them back.
 
 use super::maintenance::Maintenance;
 use crate::host::{
@@ -10,7 +10,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::{Access, DamageMark};
-use strata_kv::trim::ForeignKeys;
+use strata_kv::upkeep::trim::ForeignKeys;
 
 /// How far a leader is.
 pub(super) enum Trim {

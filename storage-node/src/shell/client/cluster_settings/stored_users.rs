@@ -4,7 +4,7 @@ use bytes::Bytes;
 use std::{fs, io, path::Path};
 use strata_archive::format::documents::Digest;
 use strata_engine::small_file;
-use strata_kv::acl::Users;
+use strata_kv::connection::acl::Users;
 
 /// The name of their file.
 pub const TEXT: &str = "users";

@@ -6,7 +6,7 @@ use strata_base::FeatureLevel;
 use strata_kv::{
     ErrorReply, Reply,
     command::{Call, Run, scan::Cursor},
-    session::Port,
+    connection::session::Port,
 };
 
 impl Connection {

@@ -10,9 +10,11 @@ use futures_util::future::OptionFuture;
 use std::io;
 use strata_kv::{
     ErrorReply, Reply,
-    change_stream::{self, Request},
     command::Call,
-    mirror::{MALFORMED, ReadRequest},
+    format::{
+        change_stream::{self, Request},
+        mirror::{MALFORMED, ReadRequest},
+    },
 };
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ use super::{Connection, Pipeline, Waiting};
 use strata_kv::{
     ErrorReply, Reply,
     command::{Call, hop::Hop},
-    session::Port,
+    connection::session::Port,
 };
 
 impl Connection {

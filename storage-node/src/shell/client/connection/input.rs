@@ -17,7 +17,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
-use strata_kv::resp::{ARGUMENT_BYTES, ProtocolError, RequestReader};
+use strata_kv::protocol::resp::{ARGUMENT_BYTES, ProtocolError, RequestReader};
 use tokio::time::timeout;
 
 /// The limit in [`ProtocolError::TooLarge`] for a request that can never fit.

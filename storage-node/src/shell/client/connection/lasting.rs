@@ -10,7 +10,7 @@ use std::time::Duration;
 use strata_kv::{
     ErrorReply,
     command::{Call, Run},
-    session::Session,
+    connection::session::Session,
 };
 use tokio::time::timeout;
 

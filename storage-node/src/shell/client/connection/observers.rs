@@ -4,7 +4,7 @@ use super::Connection;
 use crate::shell::client::tracking::TrackedTable;
 use bytes::{Bytes, BytesMut};
 use std::sync::Arc;
-use strata_kv::{command::Call, tracking::Tracking};
+use strata_kv::{command::Call, connection::tracking::Tracking};
 
 /// A connection that tracks keys, as its node knows it.
 pub struct Tracker {

@@ -4,7 +4,7 @@ use super::{Connection, Pipeline, Waiting, record::Timer};
 use crate::shell::client::cluster_settings;
 use bytes::BytesMut;
 use std::{io, ops::ControlFlow};
-use strata_kv::{ErrorReply, Reply, command::Call, transaction::Execution};
+use strata_kv::{ErrorReply, Reply, command::Call, connection::transaction::Execution};
 use tracing::Instrument;
 
 /// A transaction that EXEC has ended, or why it is not executed.

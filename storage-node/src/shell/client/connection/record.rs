@@ -4,7 +4,7 @@ use super::Connection;
 use crate::shell::runtime::per_cpu;
 use std::time::Duration;
 use strata_base::ShardId;
-use strata_kv::{Reply, command::Call, statistics::Finished};
+use strata_kv::{Reply, command::Call, connection::statistics::Finished};
 use strata_telemetry::{root_span, spans};
 use tracing::{Span, field};
 

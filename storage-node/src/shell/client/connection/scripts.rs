@@ -9,9 +9,11 @@ use std::{
 };
 use strata_kv::{
     Reply,
-    command::{Call, Keys},
-    script::{self, CachedLibrary, Checked},
-    session::Port,
+    command::{
+        Call, Keys,
+        scripting::{self, CachedLibrary, Checked},
+    },
+    connection::session::Port,
 };
 
 /// The libraries that the leader of slot 0 has confirmed for one pipeline.
@@ -47,7 +49,7 @@ impl Connection {
         pipeline.libraries.calls += 1;
         let function = &call.arguments[1];
         if let Some(checked) = pipeline.libraries.current.iter().rfind(|checked| checked.library.function(function).is_some()) {
-            return Ok(Ok(script::with_library(call, &checked.library)));
+            return Ok(Ok(scripting::with_library(call, &checked.library)));
         }
         let check = self.node.libraries.read().unwrap_or_else(PoisonError::into_inner).check(self.router.table_name(), function);
         let reply = self.ask_about_library(check.call(), pipeline, output).await?;
@@ -59,10 +61,10 @@ impl Connection {
             }
             Ok(Checked::Absent) => return Ok(Ok(call)),
             // Only another node says so, and the pipeline was answered before that was asked.
-            Ok(Checked::Unsupported) => return Ok(self.libraries().await.map(|libraries| script::with_libraries(call, &libraries))),
+            Ok(Checked::Unsupported) => return Ok(self.libraries().await.map(|libraries| scripting::with_libraries(call, &libraries))),
             Err(error) => return Ok(Err(Reply::Error(error))),
         };
-        let call = script::with_library(call, &checked.library);
+        let call = scripting::with_library(call, &checked.library);
         pipeline.libraries.current.retain(|older| older.library.name != checked.library.name);
         pipeline.libraries.current.push(checked);
         Ok(Ok(call))

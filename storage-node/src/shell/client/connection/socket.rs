@@ -28,7 +28,7 @@ use std::{
 };
 use strata_kv::{
     Protocol, Reply,
-    resp::{Piece, Pieces},
+    protocol::resp::{Piece, Pieces},
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf},

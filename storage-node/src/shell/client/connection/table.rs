@@ -7,8 +7,7 @@ use std::io;
 use strata_kv::{
     ErrorReply, Reply,
     command::{Call, Run},
-    pubsub,
-    session::Port,
+    connection::{pubsub, session::Port},
 };
 
 impl Connection {

@@ -2,7 +2,7 @@
 
 use super::Connection;
 use crate::shell::client::cluster_settings;
-use strata_kv::{ErrorReply, session::Session};
+use strata_kv::{ErrorReply, connection::session::Session};
 
 /// What a node answers before it belongs to a cluster. None of it reaches data, or makes the connection listen.
 const BEFORE_JOINING: [&str; 9] = ["auth", "client", "cluster", "command", "hello", "info", "ping", "quit", "select"];

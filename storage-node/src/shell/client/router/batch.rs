@@ -18,7 +18,7 @@ use strata_base::{ShardId, StoreId};
 use strata_kv::{
     Reply, RequestId,
     command::{Call, Run},
-    session::Port,
+    connection::session::Port,
 };
 use tokio::{
     task::JoinSet,

@@ -13,9 +13,11 @@ use std::time::Duration;
 use strata_base::{Hlc, SlotRange};
 use strata_kv::{
     ErrorReply, Reply, StreamId,
-    change_stream::{OFF, Request, Start, Wants, end_of, hlc_of},
     command::mirror::status_call,
-    mirror::{Page, ReadRequest, ShardStatus},
+    format::{
+        change_stream::{OFF, Request, Start, Wants, end_of, hlc_of},
+        mirror::{Page, ReadRequest, ShardStatus},
+    },
 };
 
 impl Router {

@@ -14,7 +14,7 @@ use strata_base::SlotRange;
 use strata_kv::{
     ErrorReply, Reply,
     command::{Call, scan::Cursor},
-    pubsub::Publication,
+    connection::pubsub::Publication,
 };
 use tokio::sync::broadcast;
 

@@ -17,7 +17,7 @@ use std::{
 };
 use strata_archive::read::history::{Found, History};
 use strata_base::{Hlc, SlotRange, TableId};
-use strata_kv::{ErrorReply, Reply, StreamId, change_stream::OFF, session::Port};
+use strata_kv::{ErrorReply, Reply, StreamId, connection::session::Port, format::change_stream::OFF};
 use tokio::{
     sync::Semaphore,
     task::JoinSet,

@@ -3,7 +3,7 @@
 use super::{Router, Target, replies::merge};
 use futures_util::future::{BoxFuture, join_all};
 use strata_base::SlotRange;
-use strata_kv::{command::Call, resp::Reply, session::Port};
+use strata_kv::{command::Call, connection::session::Port, protocol::resp::Reply};
 use tokio::time::Instant;
 
 impl Router {

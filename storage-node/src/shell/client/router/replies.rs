@@ -5,7 +5,7 @@ use crate::{
     host::{NotDone, Outcome},
     shell::s3::cold_values,
 };
-use strata_kv::{ErrorReply, Reply, command::Call, session::Port};
+use strata_kv::{ErrorReply, Reply, command::Call, connection::session::Port};
 
 /// The reply to a command that has waited for memory in vain.
 pub const NO_MEMORY: ErrorReply =

@@ -10,7 +10,7 @@ use std::time::Duration;
 use strata_kv::{
     Reply,
     command::{Call, xread},
-    session::Port,
+    connection::session::Port,
 };
 use tokio::sync::{oneshot, watch};
 

@@ -23,8 +23,8 @@ use strata_archive::{
 };
 use strata_base::{Hlc, IncarnationId, ShardId};
 use strata_kv::{
-    record::{describe_key, meta_key},
-    tiering::{Live, Segment},
+    format::record::{describe_key, meta_key},
+    upkeep::tiering::{Live, Segment},
 };
 
 const PATIENCE_MILLIS: u64 = 20_000;

@@ -37,8 +37,8 @@ use strata_engine::{
 };
 use strata_kv::{
     AllCounts, Overlay, View, command,
-    record::Stub,
-    tiering::{self, Found, Search, Segment, Uploaded, Wanted},
+    format::record::Stub,
+    upkeep::tiering::{self, Found, Search, Segment, Uploaded, Wanted},
 };
 use strata_node_api::{ArchiveClaim, Frozen, Member, MemberRole};
 

@@ -12,7 +12,7 @@ use std::ops::ControlFlow;
 use strata_archive::write::log::ArchiveEvent;
 use strata_base::{FeatureLevel, ShardId, SlotRange, StreamRole, TableId};
 use strata_engine::tablet::TabletFamily;
-use strata_kv::slot::slot_of;
+use strata_kv::protocol::slot::slot_of;
 use strata_node_api::{Catalog, SourceNeed, Split, SplitPoint, TableShard};
 
 const PARENT: ShardId = ShardId(1);

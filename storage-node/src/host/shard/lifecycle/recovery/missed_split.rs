@@ -61,7 +61,7 @@ fn may_follow_pending_change(term: u64, earlier: impl Iterator<Item = (u64, Opti
         if earlier_term != term || is_next_empty {
             return earlier_term == term;
         }
-        let Some(payload) = payload.filter(|payload| strata_kv::entry::Entry::hlc_of(payload).is_none()) else { return false };
+        let Some(payload) = payload.filter(|payload| strata_kv::format::entry::Entry::hlc_of(payload).is_none()) else { return false };
         is_next_empty = payload.is_empty();
     }
     true
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn an_archived_split_that_a_missed_change_of_members_may_have_voided_makes_no_child() {
         let (empty, other) = (Bytes::new(), Comparison { number: 1, hlc: Hlc::ZERO }.encode());
-        let write = strata_kv::entry::Entry { origin: 0, hlc: Hlc::ZERO, effects: Vec::new() }.encode();
+        let write = strata_kv::format::entry::Entry { origin: 0, hlc: Hlc::ZERO, effects: Vec::new() }.encode();
         for batch_entries in [1, 9] {
             assert!(splits_after(&[&empty], batch_entries), "every term begins with an empty entry");
             assert!(splits_after(&[&empty, &empty, &write, &other], batch_entries), "the leader had applied all before its write");

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use strata_kv::{
     StreamId,
     command::Call,
-    record::{self, Keyspace},
+    format::record::{self, Keyspace},
 };
 
 /// What a command wants of a key.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use std::sync::{Arc, Weak};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::{ReadSet, Recorder, Tablet};
-use strata_kv::{Facts, Family, Overlay, Read, ReadError, View, Visitor, command::Call, expiry};
+use strata_kv::{Facts, Family, Overlay, Read, ReadError, View, Visitor, command::Call, upkeep::expiry};
 
 /// The prefetch that a job belongs to.
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@ use crate::host::{
 };
 use strata_base::ShardId;
 use strata_engine::tablet::{RocksSettings, RocksTabletStore, TabletFamily};
-use strata_kv::{Reply, record::meta_key};
+use strata_kv::{Reply, format::record::meta_key};
 
 const SHARD: ShardId = ShardId(1);
 

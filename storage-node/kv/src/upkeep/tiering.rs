@@ -1,0 +1,553 @@
+//! Tiering: values that nobody used for long lie in the bucket, once for all replicas, and come back when somebody writes to them.
+//!
+//! ```text
+//! find ─► frames ─► a segment in the bucket ─► freeze: the record names the place, the payload leaves the disk
+//!                                                 │ a command needs it: ReadError::Frozen(what)
+//!                     thaw ◄── the frame ◄────────┘ evaluated again, with the frame beside the tablet
+//! ```
+//!
+//! - Only payloads that lie apart from their records move ([`Payload`]): a small value is as short as what would stay of it. The key stays, with its type, length and
+//!   expire time.
+//! - The leader runs [`freeze`], [`thaw`] and [`note_read`] as commands of its own, like [`crate::upkeep::expiry::remove_due`]. They change a key only if it is as it was
+//!   when somebody looked, and leave its HLC alone: nobody who watches a key sees them.
+//! - Segments are never changed. What a walk through all keys finds no value of is detached; of one that is mostly garbage the rest moves into a new one.
+//! - A frame is named by exactly one record, that of the key which it was made for: RENAME and COPY bring a payload home.
+//!
+//! ```text
+//! segment  key    ff ff ff 00000000 number(4), in the meta family
+//!          value  version(1)=1 incarnation(8) shard(8) object(16) bytes(4) attached_hlc(8) detached_hlc(8) origin
+//! frame           version(1)=1 key_length(4) meta_key, then for each record under the payload's id: key_length(4) key value_length(4) value
+//! ```
+
+use crate::{
+    Effect, Failure, Family, Read, ReadError, View, Visitor,
+    command::Call,
+    format::record::{self, Body, Head, Payload, Prefix, Record, Stub},
+};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::{AddAssign, ControlFlow},
+    sync::Arc,
+};
+use strata_base::{
+    Hlc,
+    planted::{Mistake, planted},
+};
+
+/// The version of frames and of what is known of segments.
+const VERSION: u8 = 1;
+
+/// The longest frame, in bytes: the longest string of one log entry, its key, and what its chunks add. Longer values stay on the disk.
+pub const FRAME_BYTES_MAX: usize = crate::limits::STRING_BYTES_MAX + (128 << 10);
+
+/// What the records of a payload may take as effects, in bytes: what could not come home by one entry stays there.
+const THAWED_BYTES_MAX: usize = crate::limits::EFFECT_BYTES_MAX - (1 << 20);
+
+/// What each effect takes beside its key and value, in bytes, at most.
+const EFFECT_OVERHEAD: usize = 16;
+
+/// All records of one payload.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Frame {
+    /// Keys without the payload's prefix, and values, in the order of keys.
+    records: Vec<(Bytes, Bytes)>,
+}
+
+impl Frame {
+    /// Reads a frame that was made for a key.
+    pub fn decode(mut bytes: Bytes, meta_key: &[u8]) -> Option<Frame> {
+        if bytes.try_get_u8().ok()? != VERSION || take_part(&mut bytes)? != meta_key {
+            return None;
+        }
+        let mut records: Vec<(Bytes, Bytes)> = Vec::new();
+        while !bytes.is_empty() {
+            let record = (take_part(&mut bytes)?, take_part(&mut bytes)?);
+            if records.last().is_some_and(|(last, _)| *last >= record.0) {
+                return None;
+            }
+            records.push(record);
+        }
+        Some(Frame { records })
+    }
+
+    /// The value of a record.
+    pub fn get(&self, key: &[u8]) -> Option<&Bytes> {
+        let place = self.records.binary_search_by(|(of, _)| of[..].cmp(key)).ok()?;
+        Some(&self.records[place].1)
+    }
+
+    /// Keys and values, in order.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&[u8], &Bytes)> {
+        self.records.iter().map(|(key, value)| (&key[..], value))
+    }
+}
+
+fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
+    let length = bytes.try_get_u32().ok()? as usize;
+    (length <= bytes.len()).then(|| bytes.split_to(length))
+}
+
+fn put_part(out: &mut BytesMut, part: &[u8]) {
+    out.put_u32(part.len() as u32);
+    out.put_slice(part);
+}
+
+/// What a shard knows of a segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Segment {
+    /// The incarnation that wrote it.
+    pub incarnation: u64,
+    /// The shard that wrote it.
+    pub shard: u64,
+    /// Its id.
+    pub object: u128,
+    /// Its size, in bytes.
+    pub bytes: u32,
+    /// When the first values were put into it, plus one tick for each later round.
+    pub attached: Hlc,
+    /// When the shard needed it no more; zero while it does.
+    pub detached: Hlc,
+    /// `bucket/path` where it lies elsewhere than in the cluster's own archive, as after a restore into another path; otherwise empty.
+    /// In another store than the archive's, it is `endpoint bucket/path`, from feature level 6 on.
+    pub origin: String,
+}
+
+impl Segment {
+    /// Its value in the meta family.
+    pub fn encode(&self) -> Bytes {
+        const HEAD_BYTES: usize = 53;
+        let mut out = BytesMut::with_capacity(HEAD_BYTES + self.origin.len());
+        out.put_u8(VERSION);
+        out.put_u64(self.incarnation);
+        out.put_u64(self.shard);
+        out.put_u128(self.object);
+        out.put_u32(self.bytes);
+        out.put_u64(self.attached.as_u64());
+        out.put_u64(self.detached.as_u64());
+        out.put_slice(self.origin.as_bytes());
+        out.freeze()
+    }
+
+    /// Reads what [`Segment::encode`] wrote.
+    pub fn decode(mut value: &[u8]) -> Option<Segment> {
+        if value.try_get_u8().ok()? != VERSION {
+            return None;
+        }
+        let (incarnation, shard, object) = (value.try_get_u64().ok()?, value.try_get_u64().ok()?, value.try_get_u128().ok()?);
+        let (bytes, attached, detached) = (value.try_get_u32().ok()?, value.try_get_u64().ok()?, value.try_get_u64().ok()?);
+        let (attached, detached) = (Hlc::from_u64(attached), Hlc::from_u64(detached));
+        Some(Segment { incarnation, shard, object, bytes, attached, detached, origin: String::from_utf8(value.to_vec()).ok()? })
+    }
+}
+
+/// A payload that a command needs from the bucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wanted {
+    /// The key that it was frozen for.
+    pub meta_key: Bytes,
+    /// Where its frame lies.
+    pub stub: Stub,
+    /// The segment.
+    pub segment: Segment,
+}
+
+impl Wanted {
+    /// The frame, if these bytes are those that were frozen.
+    pub fn open(&self, bytes: Bytes) -> Option<Frame> {
+        if crc32fast::hash(&bytes) == self.stub.crc32 { Frame::decode(bytes, &self.meta_key) } else { None }
+    }
+}
+
+/// A tablet, and payloads that were fetched.
+pub struct WithFrames<'a> {
+    /// The tablet.
+    pub tablet: &'a dyn Read,
+    /// Each with its place.
+    pub frames: &'a [(Stub, Arc<Frame>)],
+}
+
+impl Read for WithFrames<'_> {
+    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        self.tablet.get(family, key)
+    }
+
+    fn scan(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+        self.tablet.scan(family, from, to, visit)
+    }
+
+    fn scan_back(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+        self.tablet.scan_back(family, from, to, visit)
+    }
+
+    fn frame(&self, stub: Stub) -> Option<Arc<Frame>> {
+        self.frames.iter().find(|(of, _)| *of == stub).map(|(_, frame)| frame.clone())
+    }
+}
+
+/// Where a look for old values begins, and how far it goes.
+#[derive(Clone, Debug)]
+pub struct Search {
+    /// The first meta key; empty: from the beginning of the slots.
+    pub from: Bytes,
+    /// The time now, in milliseconds since the Unix epoch.
+    pub now_ms: u64,
+    /// Values that were neither written nor read since are old, in milliseconds since the Unix epoch.
+    pub unused_since_ms: u64,
+    /// The look ends when [`Found::bytes`] reaches this.
+    pub bytes_max: usize,
+    /// Likewise after so many keys.
+    pub keys_max: usize,
+    /// The shard took all numbers of segments before this one, as far as whoever looks knows.
+    pub number_min: u32,
+    /// Segments that hold little that is still needed: it moves into the next one.
+    pub sparse: Arc<BTreeSet<u32>>,
+}
+
+/// What a look came to.
+#[derive(Clone, Debug, Default)]
+pub struct Found {
+    /// Old values, in the order of keys.
+    pub old: Vec<Old>,
+    /// Values in sparse segments, in the order of keys.
+    pub sparse: Vec<Uploaded>,
+    /// Where the next look begins; none at the end of the shard.
+    pub next: Option<Bytes>,
+    /// What was passed that lies in the bucket, by segment.
+    pub live: BTreeMap<u32, Live>,
+    /// The shard's segments from [`Search::number_min`] on.
+    pub segments: BTreeMap<u32, Segment>,
+    /// The number of the next segment.
+    pub number: u32,
+    /// The number of keys that were passed.
+    pub keys: usize,
+    /// The size of the old and the sparse values, and of what was read of values that are too large to move.
+    pub bytes: usize,
+}
+
+/// Values that lie in the bucket, and that keys need.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Live {
+    /// The keys.
+    pub keys: u64,
+    /// The size of the values, in bytes.
+    pub bytes: u64,
+}
+
+impl AddAssign for Live {
+    fn add_assign(&mut self, other: Live) {
+        self.keys += other.keys;
+        self.bytes += other.bytes;
+    }
+}
+
+/// A value that nobody used for long.
+#[derive(Clone, Debug)]
+pub struct Old {
+    /// Its key.
+    pub meta_key: Bytes,
+    /// Its record as it was read.
+    pub record: Record,
+    /// Its payload.
+    pub frame: Bytes,
+}
+
+/// Looks for old values in one moment of a tablet.
+pub fn find(moment: &dyn Read, search: &Search) -> Result<Found, ReadError> {
+    let (mut found, mut failed, mut keys, mut bytes) = (Found { number: search.number_min, ..Found::default() }, None, 0, 0);
+    moment.scan(Family::Meta, (&search.from[..]).max(record::CLIENTS_BEGIN), record::CLIENTS_END, &mut |meta_key, value| {
+        if keys == search.keys_max || bytes >= search.bytes_max {
+            found.next = Some(Bytes::copy_from_slice(meta_key));
+            return ControlFlow::Break(());
+        }
+        keys += 1;
+        match old_value(moment, search, meta_key, value) {
+            Ok(Look::Old(old)) => {
+                bytes += old.frame.len();
+                found.old.push(*old);
+            }
+            Ok(Look::Frozen(stub)) => {
+                *found.live.entry(stub.segment).or_default() += Live { keys: 1, bytes: stub.bytes.into() };
+                if search.sparse.contains(&stub.segment) {
+                    match Record::decode(meta_key, &Bytes::copy_from_slice(value)) {
+                        Ok(record) => found.sparse.push(Uploaded { meta_key: Bytes::copy_from_slice(meta_key), record, stub }),
+                        Err(error) => failed = Some(error),
+                    }
+                    bytes += stub.bytes as usize;
+                }
+            }
+            Ok(Look::TooLarge(read)) => bytes += read,
+            Ok(Look::Other) => {}
+            Err(error) => failed = Some(error),
+        }
+        if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    moment.scan(Family::Meta, &record::segment_key(search.number_min), record::SEGMENTS_END, &mut |key, row| {
+        match record::split_segment_key(key).zip(Segment::decode(row)) {
+            Some((number, segment)) => {
+                found.number = found.number.max(number + 1);
+                found.segments.insert(number, segment);
+            }
+            None => failed = Some(ReadError::Corrupt { key: key.to_vec(), reason: "the segment does not decode" }),
+        }
+        ControlFlow::Continue(())
+    })?;
+    failed.map_or(Ok(Found { keys, bytes, ..found }), Err)
+}
+
+enum Look {
+    Old(Box<Old>),
+    Frozen(Stub),
+    /// It stays; so many bytes were read to find that out.
+    TooLarge(usize),
+    Other,
+}
+
+fn old_value(moment: &dyn Read, search: &Search, meta_key: &[u8], value: &[u8]) -> Result<Look, ReadError> {
+    let head = Head::decode(meta_key, value)?;
+    let id = match head.payload {
+        None => return Ok(Look::Other),
+        Some(Payload::Frozen(stub)) => return Ok(Look::Frozen(stub)),
+        Some(Payload::Under(id)) => id,
+    };
+    // Fields that expire are removed in their time, which needs them here.
+    if head.fields_due_ms.is_some() {
+        return Ok(Look::Other);
+    }
+    if used_ms(head.hlc, head.read_minute) >= search.unused_since_ms || head.is_expired_at(search.now_ms) {
+        return Ok(Look::Other);
+    }
+    let (prefix, mut frame) = (Prefix::new(meta_key, id), BytesMut::new());
+    frame.put_u8(VERSION);
+    put_part(&mut frame, meta_key);
+    let begin = prefix.key(&[]);
+    let (mut effect_bytes, mut is_too_large) = (0, false);
+    let record = Record::decode(meta_key, &Bytes::copy_from_slice(value))?;
+    visit_payload(moment, prefix, &record.body, &mut |key, value| {
+        put_part(&mut frame, &key[begin.len()..]);
+        put_part(&mut frame, value);
+        effect_bytes += EFFECT_OVERHEAD + key.len() + value.len();
+        is_too_large = frame.len() > FRAME_BYTES_MAX || effect_bytes > THAWED_BYTES_MAX;
+        if is_too_large { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    })?;
+    if is_too_large {
+        return Ok(Look::TooLarge(frame.len()));
+    }
+    Ok(Look::Old(Box::new(Old { meta_key: Bytes::copy_from_slice(meta_key), record, frame: frame.freeze() })))
+}
+
+/// Visits the records of a payload in order. The chunks of a short string are read by key: a scan seeks in every level of the store, and reads ahead.
+fn visit_payload(moment: &dyn Read, prefix: Prefix, body: &Body, visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+    let count = match body {
+        Body::Chunks(chunks) if chunks.count() <= crate::limits::CHUNKS_AT_ONCE => chunks.count(),
+        _ => return moment.scan(Family::Data, &prefix.key(&[]), &prefix.end(), visit),
+    };
+    for number in 0..count {
+        let key = prefix.key(&record::chunk_key(number));
+        if moment.get(Family::Data, &key)?.is_some_and(|chunk| visit(&key, &chunk).is_break()) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+const MINUTE_MILLIS: u64 = 60_000;
+
+/// A value whose frame lies in a segment.
+#[derive(Clone, Debug)]
+pub struct Uploaded {
+    /// Its key.
+    pub meta_key: Bytes,
+    /// Its record as it was when the frame was made.
+    pub record: Record,
+    /// Where the frame lies.
+    pub stub: Stub,
+}
+
+impl Uploaded {
+    /// Whether it lay in the bucket before, in another segment.
+    pub fn was_frozen(&self) -> bool {
+        matches!(self.record.body.payload(), Some(Payload::Frozen(_)))
+    }
+}
+
+/// Puts stubs in the place of payloads that lie in a segment, and of stubs that name an older one, but for keys that were written since; how many. None where the
+/// shard has given its number to another one, since each stub names its segment by that, or needs it no more.
+pub fn freeze(view: &mut View<'_>, number: u32, segment: &Segment, values: &[Uploaded]) -> Result<usize, Failure> {
+    let is_open = |known: &Segment| known.object == segment.object && known.detached == Hlc::ZERO;
+    let known = view.segment(number)?;
+    if !known.as_ref().is_none_or(is_open) && !planted(Mistake::SegmentNumberReused) {
+        return Ok(0);
+    }
+    let mut frozen = 0;
+    for Uploaded { meta_key, record, stub } in values {
+        if view.stored(meta_key)?.as_ref() == Some(record) || planted(Mistake::FrozenOverWrite) {
+            let body = record.body.clone().moved_to(Payload::Frozen(*stub));
+            view.amend(meta_key, Record { body, ..record.clone() })?;
+            frozen += 1;
+        }
+    }
+    if frozen > 0 {
+        // Backups need the time of the first stub, and `detach` needs a row that changes with every round.
+        let attached = known.map_or(view.hlc(), |known| known.attached.next(0));
+        view.put_segment(number, &Segment { attached, ..segment.clone() })?;
+    }
+    Ok(frozen)
+}
+
+/// Notes that a shard needs segments no more, each with what was known of it when a walk through all keys began that met none of its values. A key never
+/// takes over the stub of another one: since then the segment can only have lost some, unless more was put into it, and that changes what is known of it.
+pub fn detach(view: &mut View<'_>, unneeded: &[(u32, Segment)]) -> Result<(), Failure> {
+    for (number, seen) in unneeded {
+        if view.segment(*number)?.as_ref() == Some(seen) {
+            view.put_segment(*number, &Segment { detached: view.hlc(), ..seen.clone() })?;
+        }
+    }
+    Ok(())
+}
+
+/// Forgets segments whose objects are gone.
+pub fn forget(view: &mut View<'_>, removed: &[(u32, Segment)]) -> Result<(), Failure> {
+    for (number, seen) in removed {
+        if view.segment(*number)?.as_ref() == Some(seen) {
+            view.remove_segment(*number)?;
+        }
+    }
+    Ok(())
+}
+
+/// Brings a payload home, if its key still needs it; whether it does.
+pub fn thaw(view: &mut View<'_>, wanted: &Wanted, frame: &Frame) -> Result<bool, Failure> {
+    let Some(record) = frozen_record(view, wanted)? else { return Ok(false) };
+    let id = view.write_payload(&wanted.meta_key, frame)?;
+    let (body, read_minute) = (record.body.clone().moved_to(Payload::Under(id)), Some(minute_of(view.now_ms())));
+    view.amend(&wanted.meta_key, Record { body, read_minute, ..record })?;
+    Ok(true)
+}
+
+/// A payload was read from the bucket. The first time is noted, and the next one since `since_ms`, in milliseconds since the Unix epoch, brings it home.
+pub fn note_read(view: &mut View<'_>, wanted: &Wanted, frame: &Frame, since_ms: u64) -> Result<(), Failure> {
+    let Some(record) = frozen_record(view, wanted)? else { return Ok(()) };
+    let is_used = record.read_minute.is_some_and(|minute| (u64::from(minute) + 1) * MINUTE_MILLIS > since_ms);
+    if is_used {
+        return thaw(view, wanted, frame).map(drop);
+    }
+    view.amend(&wanted.meta_key, Record { read_minute: Some(minute_of(view.now_ms())), ..record })
+}
+
+/// Notes that values on the disk are read, so that they do not count as old.
+pub fn note_uses(view: &mut View<'_>, meta_keys: &[Bytes]) -> Result<(), Failure> {
+    let minute = Some(minute_of(view.now_ms()));
+    for meta_key in meta_keys {
+        let record = view.stored(meta_key)?;
+        let is_local = |record: &Record| matches!(record.body.payload(), Some(Payload::Under(_)));
+        if let Some(record) = record.filter(|record| is_local(record) && record.read_minute < minute) {
+            view.amend(meta_key, Record { read_minute: minute, ..record })?;
+        }
+    }
+    Ok(())
+}
+
+/// When a value was last used, as far as its record says, in milliseconds since the Unix epoch.
+pub(crate) fn used_ms(hlc: Hlc, read_minute: Option<u32>) -> u64 {
+    hlc.millis().max(u64::from(read_minute.unwrap_or(0)) * MINUTE_MILLIS)
+}
+
+/// The record of a key, if its payload still lies there.
+fn frozen_record(view: &mut View<'_>, wanted: &Wanted) -> Result<Option<Record>, Failure> {
+    let record = view.stored(&wanted.meta_key)?;
+    Ok(record.filter(|record| record.body.payload() == Some(Payload::Frozen(wanted.stub))))
+}
+
+/// The payloads of a call's keys that lie in the bucket, so that they are fetched together.
+pub fn wanted_by(call: &Call, view: &mut View<'_>) -> Result<Vec<Wanted>, Failure> {
+    let mut wanted: Vec<Wanted> = Vec::new();
+    for position in call.key_positions() {
+        if let Some(payload) = view.wanted(&call.arguments[position])?.filter(|payload| !wanted.contains(payload)) {
+            wanted.push(payload);
+        }
+    }
+    Ok(wanted)
+}
+
+/// The endpoint in a [`Segment::origin`], if it has one, and its `bucket/path`.
+pub fn split_origin(origin: &str) -> (Option<&str>, &str) {
+    origin.split_once(' ').filter(|(store, _)| store.contains("://")).map_or((None, origin), |(store, rest)| (Some(store), rest))
+}
+
+/// What makes the segments of a restored shard findable from an archive elsewhere: those that lie in the archive that it was restored from are named with that
+/// place, `bucket/path`, as `origin` knows it of the incarnation that wrote them.
+pub fn name_origins(restored: &dyn Read, origin: &dyn Fn(u64) -> Option<String>) -> Result<Vec<Effect>, ReadError> {
+    let mut effects = Vec::new();
+    restored.scan(Family::Meta, &record::segment_key(0), record::SEGMENTS_END, &mut |key, row| {
+        if let Some(segment) = Segment::decode(row)
+            && let Some(parent) = origin(segment.incarnation)
+        {
+            let origin = match (split_origin(&parent).0, split_origin(&segment.origin)) {
+                (_, (None, "")) => parent,
+                // The parent inherited it too, and meant its own store.
+                (Some(store), (None, place)) => format!("{store} {place}"),
+                _ => return ControlFlow::Continue(()),
+            };
+            let value = Segment { origin, ..segment }.encode();
+            effects.push(Effect::Put { family: Family::Meta, key: Bytes::copy_from_slice(key), value });
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(effects)
+}
+
+fn minute_of(unix_ms: u64) -> u32 {
+    u32::try_from(unix_ms / MINUTE_MILLIS).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Facts, Overlay, command, testing::MapStore};
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    /// What a step does at an hour, and what it says; its effects are applied.
+    fn at<R>(store: &mut MapStore, hour: u64, step: impl FnOnce(&mut View<'_>) -> R) -> (R, Vec<Bytes>) {
+        let (mut overlay, reader) = (Overlay::default(), store.clone());
+        let hlc = Hlc::from_millis(hour * HOUR_MS);
+        let facts = Facts { unused_before_ms: hlc.millis() - HOUR_MS, ..Facts::default() };
+        let mut view = View::with_facts(&reader, &mut overlay, hlc, facts);
+        let said = step(&mut view);
+        let evaluation = view.finish();
+        evaluation.effects.iter().for_each(|effect| store.apply(effect));
+        (said, evaluation.used)
+    }
+
+    fn call(words: &[&str]) -> Call {
+        command::parse(words.iter().map(|word| Bytes::copy_from_slice(word.as_bytes())).collect()).expect("it is well-formed")
+    }
+
+    #[test]
+    fn a_value_that_is_read_is_not_old() {
+        let (mut store, long) = (MapStore::default(), "v".repeat(5_000));
+        let old = |store: &MapStore, since_hour: u64| {
+            let (from, now_ms, number_min) = (Bytes::new(), 99 * HOUR_MS, 0);
+            let search = Search {
+                from,
+                now_ms,
+                unused_since_ms: since_hour * HOUR_MS,
+                bytes_max: 1 << 20,
+                keys_max: 9,
+                number_min,
+                sparse: Arc::default(),
+            };
+            find(store, &search).expect("a map is always readable").old.len()
+        };
+        at(&mut store, 1, |view| call(&["SET", "long", &long]).evaluate(view));
+        at(&mut store, 1, |view| call(&["SET", "short", "v"]).evaluate(view));
+        assert_eq!((old(&store, 1), old(&store, 2)), (0, 1), "the short one has nothing to move");
+        let (_, used) = at(&mut store, 5, |view| call(&["MGET", "long", "short"]).evaluate(view));
+        assert_eq!(used, [record::meta_key(b"long")]);
+        at(&mut store, 5, |view| note_uses(view, &used)).0.expect("it is one short effect");
+        assert_eq!((old(&store, 4), old(&store, 6)), (0, 1));
+        let (_, used) = at(&mut store, 5, |view| call(&["GET", "long"]).evaluate(view));
+        assert!(used.is_empty(), "it was noted lately");
+    }
+}

@@ -1,0 +1,71 @@
+//! Trimming: after a split, each half deletes the *foreign* keys, those outside its slots.
+//!
+//! A worker counts some of them in a snapshot ([`count`]), and the leader then deletes their range and lowers its counts in one entry ([`remove`]).
+//! A count stays true in between, since no command and no expiry touches a foreign key. Only a flush or another step removes any, and either takes
+//! the first counted key with it.
+
+use crate::{
+    Counts, Failure, Family, Read, ReadError, View,
+    format::record::{self, DATABASES, Head, Keyspace},
+};
+use bytes::Bytes;
+use std::ops::ControlFlow;
+use strata_base::SlotRange;
+
+/// Foreign keys of one database, in whole slots.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ForeignKeys {
+    /// The meta key of the first one.
+    first: Bytes,
+    /// First key in, first key out, in the meta and the data family.
+    range: (Bytes, Bytes),
+    counts: Counts,
+}
+
+/// The ranges of the meta and the data family that hold these slots: first key in, first key out.
+pub fn ranges_of(slots: SlotRange) -> Vec<(Bytes, Bytes)> {
+    (0..DATABASES).map(|database| Keyspace { database, ..Keyspace::default() }.slot_bounds(slots)).collect()
+}
+
+/// The ranges of the meta and the data family that belong to other shards: first key in, first key out.
+pub fn foreign_ranges(own: SlotRange) -> Vec<(Bytes, Bytes)> {
+    let of_database = |database| {
+        let keyspace = Keyspace { database, ..Keyspace::default() };
+        let ((begin, end), (own_begin, own_end)) = (keyspace.slot_bounds(SlotRange::ALL), keyspace.slot_bounds(own.served()));
+        [(begin, own_begin), (own_end, end)]
+    };
+    (0..DATABASES).flat_map(of_database).filter(|(from, to)| from < to).collect()
+}
+
+/// Counts the first foreign keys, up to the end of the slot in which they reach `keys_min`. None if the shard has none.
+pub fn count(snapshot: &dyn Read, own: SlotRange, keys_min: u64) -> Result<Option<ForeignKeys>, ReadError> {
+    for (from, to) in foreign_ranges(own) {
+        let (mut first, mut end, mut counts, mut last_slot, mut failure) = (None, to.clone(), Counts::default(), None, None);
+        snapshot.scan(Family::Meta, &from, &to, &mut |meta_key, value| {
+            let slot = record::place(meta_key).map(|(slot, _)| slot);
+            if std::mem::replace(&mut last_slot, slot) != slot && counts.keys >= keys_min {
+                end = Bytes::copy_from_slice(&meta_key[..to.len()]);
+                return ControlFlow::Break(());
+            }
+            first.get_or_insert_with(|| Bytes::copy_from_slice(meta_key));
+            counts.keys += 1;
+            match Head::decode(meta_key, value) {
+                Ok(head) => counts.expires += u64::from(head.expire_ms.is_some()),
+                Err(error) => failure = Some(error),
+            }
+            ControlFlow::Continue(())
+        })?;
+        if let Some(first) = first {
+            return failure.map_or(Ok(Some(ForeignKeys { first, range: (from, end), counts })), Err);
+        }
+    }
+    Ok(None)
+}
+
+/// Deletes counted keys, unless they are gone. Their entries in the expiry index are dropped when they are due.
+pub fn remove(view: &mut View<'_>, foreign: &ForeignKeys) -> Result<(), Failure> {
+    match view.stored(&foreign.first)? {
+        Some(_) => view.clear_counted(foreign.range.clone(), foreign.counts),
+        None => Ok(()),
+    }
+}
