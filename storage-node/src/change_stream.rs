@@ -25,7 +25,8 @@ use strata_base::{Hlc, IncarnationId, ShardId, SlotRange};
 use strata_kv::{
     ErrorReply, StreamId,
     command::Call,
-    format::change_stream::{Change, NoteKind, changes_of, end_of, hlc_before, hlc_of, read_log_call},
+    connection::consumer::read_log_call,
+    format::change_stream::{Change, NoteKind, changes_of, end_of, hlc_before, hlc_of},
 };
 
 /// Who reads.

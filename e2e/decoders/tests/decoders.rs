@@ -195,7 +195,7 @@ const NO_TARGET: &[(&str, &str)] = &[
     ("storage-node/kv/src/protocol/float.rs", "arguments of commands: golden scripts, and streams against redis-server"),
     ("storage-node/kv/src/command/client.rs", "arguments of commands, likewise"),
     ("storage-node/kv/src/command/expire.rs", "arguments of commands, likewise"),
-    ("storage-node/kv/src/format/change_stream/request.rs", "arguments of XREAD and XRANGE, which their own parsers read"),
+    ("storage-node/kv/src/connection/consumer/request.rs", "arguments of XREAD and XRANGE, which their own parsers read"),
     ("storage-node/lua/src/json.rs", "texts that scripts decode, likewise"),
     ("storage-node/kv/src/command/restore.rs", "it only calls the decoder of the target dumped_values"),
     ("storage-node/src/cli/rehearse/replay.rs", "a flag of three words, and entries by the decoder of the target log_entries"),

@@ -11,6 +11,10 @@ pub struct Layers {
     pub sources: &'static str,
     /// Every top-level module, in exactly one layer.
     pub layers: &'static [&'static [&'static str]],
+    /// Pairs of modules of which the first may import the second all the same.
+    pub exceptions: &'static [(&'static str, &'static str)],
+    /// Whether inline tests may import any module.
+    pub exempts_tests: bool,
 }
 
 /// The operator: plain data and pure functions, then what reads, then its three steps, which know nothing of each other.
@@ -28,6 +32,8 @@ pub const OPERATOR: Layers = Layers {
         &["observe", "decide", "act"],
         &["controllers", "lease"],
     ],
+    exceptions: &[],
+    exempts_tests: false,
 };
 
 /// The simulator: plain data, the models and their shell, what watches them, what acts on them, and the driver with its scripts.
@@ -48,6 +54,17 @@ pub const SIMULATOR: Layers = Layers {
         &["phases"],
         &["campaign"],
     ],
+    exceptions: &[],
+    exempts_tests: false,
+};
+
+/// The crate `kv`. A session admits calls by their rows, and some rows change the session, so these two need each other. Tests of every layer
+/// make their data by commands.
+pub const KV: Layers = Layers {
+    sources: "storage-node/kv/src/",
+    layers: &[&["limits"], &["protocol"], &["format"], &["view"], &["command"], &["connection"], &["upkeep"], &["testing"]],
+    exceptions: &[("command", "connection")],
+    exempts_tests: true,
 };
 
 /// Folders of the node, each with the modules that its files must not name. Their tests may build a whole host.
@@ -84,8 +101,16 @@ impl Layers {
     }
 }
 
-/// Places where a file names a module of its own layer or of a higher one.
-pub fn upward_imports(file: &File, rule: &Layers) -> Vec<Finding> {
+/// The module that a name in the crate's root stands for: itself, or the one from which `root` re-exports it.
+fn module_of<'a>(name: &'a str, root: &'a str) -> &'a str {
+    let mut exports = root.split("\npub use ").skip(1).filter_map(|export| export.split(';').next()?.split_once("::"));
+    exports
+        .find(|(_, items)| name.starts_with(char::is_uppercase) && words(items, name).next().is_some())
+        .map_or(name, |(module, _)| module)
+}
+
+/// Places where a file names a module of its own layer or of a higher one. `root` is the text of the crate's `lib.rs`.
+pub fn upward_imports(file: &File, rule: &Layers, root: &str) -> Vec<Finding> {
     let Some(path) = file.path.strip_prefix(rule.sources).filter(|path| !["lib.rs", "main.rs"].contains(path)) else { return Vec::new() };
     let own = path.split(['/', '.']).next().unwrap_or_default();
     let Some(own_layer) = rule.layer_of(own) else {
@@ -96,9 +121,11 @@ pub fn upward_imports(file: &File, rule: &Layers) -> Vec<Finding> {
     let tests = code.find("#[cfg(test)]").unwrap_or(code.len());
     let parents = words(&code, "super").filter(|at| !path.contains('/') && *at < tests);
     let mut findings = Vec::new();
-    for at in words(&code, "crate").chain(parents) {
+    let exempt = if rule.exempts_tests { test_modules(&code) } else { Vec::new() };
+    let is_upward = |module: &&str| *module != own && rule.layer_of(module) >= Some(own_layer) && !rule.exceptions.contains(&(own, module));
+    for at in words(&code, "crate").chain(parents).filter(|at| !exempt.iter().any(|module| module.contains(at))) {
         let Some(tree) = code[at + "crate".len()..].strip_prefix("::") else { continue };
-        for module in first_segments(tree).into_iter().filter(|module| *module != own && rule.layer_of(module) >= Some(own_layer)) {
+        for module in first_segments(tree).into_iter().map(|name| module_of(name, root)).filter(is_upward) {
             let instead = "an argument, or move what both need to a lower layer (e2e/tidy/src/layer.rs)";
             findings.push(Finding::new(&file.path, line_of(&code, at), format!("an import of `{module}` in `{own}`"), instead));
         }
@@ -131,7 +158,7 @@ mod tests {
     use super::*;
 
     fn banned(path: &str, text: &str) -> Vec<String> {
-        upward_imports(&File::new(path, text), &OPERATOR).into_iter().map(|finding| finding.banned).collect()
+        upward_imports(&File::new(path, text), &OPERATOR, "").into_iter().map(|finding| finding.banned).collect()
     }
 
     #[test]
@@ -147,6 +174,19 @@ mod tests {
         assert_eq!(count("use crate::host::archive_state::ArchiveState;\nuse strata_archive::write::log::Position;\n"), 0);
         assert_eq!(count("use crate::{\n    host::{archive::Archiver, Effect},\n    limits,\n};\n"), 1);
         assert_eq!(count("fn f() { crate::shell::now(); }\n"), 1);
+    }
+
+    #[test]
+    fn a_format_may_not_name_the_view_by_any_path() {
+        let root = "//! The crate.\npub use protocol::resp::Reply;\npub use view::{\n    Facts, View,\n};\n";
+        let count = |path: &str, text| upward_imports(&File::new(&format!("storage-node/kv/src/{path}"), text), &KV, root).len();
+        assert_eq!(
+            count("format/record.rs", "use crate::{Reply, protocol::slot};\n#[cfg(test)]\nmod tests {\n    use crate::View;\n}\n"),
+            0
+        );
+        assert_eq!(count("format/record.rs", "use crate::{Reply, View};\nuse crate::upkeep::tiering;\n"), 2);
+        assert_eq!(count("command/auth.rs", "use crate::connection::session;\n"), 0);
+        assert_eq!(count("view/facts.rs", "use crate::connection::session;\n"), 1);
     }
 
     #[test]

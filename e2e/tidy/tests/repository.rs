@@ -25,7 +25,7 @@ fn check(findings: impl IntoIterator<Item = Finding>) {
     assert!(lines.is_empty(), "{} findings:\n{}", lines.len(), lines.join("\n"));
 }
 
-fn text(path: &str) -> &str {
+fn text(path: &str) -> &'static str {
     REPOSITORY.get(path).map_or_else(|| panic!("{path} is missing, and rules depend on it"), |file| &file.text)
 }
 
@@ -55,14 +55,25 @@ fn only_one_module_names_each_engine() {
     check(REPOSITORY.rust().flat_map(|file| absence::absences(file, absence::ABSENCES)));
 }
 
+#[track_caller]
+fn check_layers(layers: &layer::Layers) {
+    let root = text(&format!("{}lib.rs", layers.sources));
+    check(REPOSITORY.rust().flat_map(|file| layer::upward_imports(file, layers, root)));
+}
+
+#[test]
+fn imports_of_kv_run_one_way() {
+    check_layers(&layer::KV);
+}
+
 #[test]
 fn imports_of_the_operator_run_one_way() {
-    check(REPOSITORY.rust().flat_map(|file| layer::upward_imports(file, &layer::OPERATOR)));
+    check_layers(&layer::OPERATOR);
 }
 
 #[test]
 fn imports_of_the_simulator_run_one_way() {
-    check(REPOSITORY.rust().flat_map(|file| layer::upward_imports(file, &layer::SIMULATOR)));
+    check_layers(&layer::SIMULATOR);
 }
 
 #[test]

@@ -12,7 +12,10 @@ use crate::{
     wire::{Reply, Request},
 };
 use std::io::{self, ErrorKind};
-use strata_kv::format::mirror::{Page, Plan, ShardStatus, plan};
+use strata_kv::{
+    format::mirror::{Page, ShardStatus},
+    upkeep::mirror::{Plan, plan},
+};
 
 /// The primary is the source, and the standby the target. Their users choose the tables.
 #[derive(clap::Args)]

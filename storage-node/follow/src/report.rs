@@ -22,8 +22,8 @@ use strata_kv::{
         self, Keys, Run, Spec, Split,
         table::redis_commands::{DIFFERENT, MISSING},
     },
+    format::cold::FRAME_BYTES_MAX,
     limits::KEY_BYTES_MAX,
-    upkeep::tiering::FRAME_BYTES_MAX,
 };
 
 const TYPES: &[&str] = &["string", "list", "set", "zset", "hash", "stream"];

@@ -477,7 +477,7 @@ impl Call {
     /// Evaluates the call in a shard; a failure of the store is told apart from the client's mistakes. Either way a call that fails has no effects:
     /// what it had written by then is undone.
     pub fn try_evaluate(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
-        view.rights.clone_from(&self.rights);
+        view.rights = self.rights.clone().map(|rights| rights as _);
         let result = match self.evaluate_part(view) {
             Err(Failure::Reply(error)) if error == ErrorReply::TOO_MUCH_AT_ONCE && view.may_stage_elsewhere() => {
                 Err(ReadError::Long.into())
@@ -493,14 +493,14 @@ impl Call {
 
     /// Evaluates the call in its database; whoever calls it undoes what a call that fails had written.
     pub(crate) fn evaluate_part(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
-        view.begin(self);
+        view.begin(self.keyspace.database, self.spec.flags.contains(&"readonly"));
 
         if self.wrappers.is_empty() { self.evaluate_command(view) } else { self.evaluate_wrapped(view) }
     }
 
     /// Evaluates what follows the wrappers.
     pub(crate) fn evaluate_command(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
-        view.check_role(self)?;
+        view.check_role(|| self.writes_keys())?;
         let evaluate = match self.spec.run {
             Run::Keyed { evaluate, .. } | Run::EveryShard { evaluate, .. } => evaluate,
             Run::Cursor(evaluate) | Run::Slot(evaluate) | Run::AnyShard(evaluate) => evaluate,
@@ -510,8 +510,15 @@ impl Call {
             }
         };
         let reply = evaluate(&self.arguments, view)?;
-        view.notice(self);
+        view.notice(self.spec.name, |key, exists| call::events::events_of(self, key, exists));
         Ok(reply)
+    }
+
+    /// Whether a standby refuses it. Scripts and transactions are judged by their calls; users and functions are each cluster's own.
+    fn writes_keys(&self) -> bool {
+        let is_exempt =
+            matches!(self.spec.group, "scripting" | "transactions") || matches!(self.spec.name, "shared|change" | "mirror|apply");
+        self.spec.is_write() && !is_exempt
     }
 
     /// The positions of the keys among the arguments.

@@ -4,6 +4,7 @@
 
 pub mod acl;
 pub mod changes;
+pub mod consumer;
 pub mod pubsub;
 pub mod session;
 pub mod settings;

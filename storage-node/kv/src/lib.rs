@@ -12,9 +12,20 @@
 //!   in there too: evaluated twice over the same view it gives the same reply and the same effects.
 //! - Evaluation happens once, on the leader. What is replicated are [`Effect`]s: bytes to put and to delete, with no semantics left.
 //! - A reply that is an error has no effects: [`Call::try_evaluate`](command::Call::try_evaluate) undoes what was written before it.
-//! - A write that is too large for one entry is [staged](staging): whole or absent all the same.
+//! - A write that is too large for one entry is [staged](view::staging): whole or absent all the same.
 //! - A key is hashed once per command, and its record read once.
-//! - The encodings in [`record`] and [`entry`] are a public format: versioned, documented there, and kept by fixtures.
+//! - The encodings in [`record`](format::record) and [`entry`](format::entry) are a public format: versioned, documented there, and kept by fixtures.
+//!
+//! Its modules are layers. Each imports only those above it in this table, except that commands about a connection change its state.
+//!
+//! | layer | holds |
+//! | --- | --- |
+//! | [`protocol`] | RESP, Redis's errors, numbers, patterns and hash slots |
+//! | [`mod@format`] | records, log entries, frames and all else that is stored or replicated |
+//! | [`view`] | what one command sees of a shard, and how it changes each type of value |
+//! | [`command`] | the command table, one file per command, and scripts |
+//! | [`connection`] | sessions, users, transactions, subscriptions and statistics |
+//! | [`upkeep`] | what no client asks for: expiry, tiering, trimming and the mirror |
 //!
 //! One worked example, the whole life of a SET but for the log:
 //!
@@ -39,17 +50,17 @@
 //! | [`Keyed`](command::Run::Keyed) | the shard of [`Call::slot`](command::Call::slot) | the parts of [`Call::split`](command::Call::split), then [`Call::merge`](command::Call::merge) |
 //! | [`EveryShard`](command::Run::EveryShard) | the shards this node leads, then `merge` | every shard, then `merge` |
 //! | [`Cursor`](command::Run::Cursor) | the shards this node covers, by a [`handle`](command::scan::Cursor::handle) | the shard of `slot` |
-//! | [`Slot`](command::Run::Slot) | the shard of `slot` | refused by [`Session::admit`](session::Session::admit) |
+//! | [`Slot`](command::Run::Slot) | the shard of `slot` | refused by [`Session::admit`](connection::session::Session::admit) |
 //! | [`AnyShard`](command::Run::AnyShard) | a shard this node leads, the others in turn while there is no value | likewise of all shards |
 //! | [`UntilArchived`](command::Run::UntilArchived) | every shard, again until its reply is late enough | the same |
-//! | [`Watch`](command::Run::Watch) | the shard of `slot`, then [`watch`](session::Session::watch) | the same |
-//! | [`Exec`](command::Run::Exec) | [`execute`](session::Session::execute) | the same |
+//! | [`Watch`](command::Run::Watch) | the shard of `slot`, then [`watch`](connection::session::Session::watch) | the same |
+//! | [`Exec`](command::Run::Exec) | [`execute`](connection::session::Session::execute) | the same |
 //! | [`Hop`](command::Run::Hop) | the reads of a [`Hop`](command::hop::Hop), as on the plain port | the same |
 //! | [`Connection`](command::Run::Connection) | [`Call::answer`](command::Call::answer) | the same |
 //!
-//! Before any of them [`Session::admit`](session::Session::admit) says whether the connection may ask at all; after any of them, and after an
-//! error, [`Session::takes_reply`](session::Session::takes_reply) says whether it wants to hear. Beside requests the leader of a shard runs
-//! [`expiry::remove_due`] as a command of its own, and those of [`tiering`].
+//! Before any of them [`Session::admit`](connection::session::Session::admit) says whether the connection may ask at all; after any of them, and after an
+//! error, [`Session::takes_reply`](connection::session::Session::takes_reply) says whether it wants to hear. Beside requests the leader of a shard runs
+//! [`remove_due`](upkeep::expiry::remove_due) as a command of its own, and those of [`tiering`](upkeep::tiering).
 //!
 //! How it is judged: scripts with recorded replies (`testdata/*.txt`), random streams against redis-server reply by reply
 //! (`tests/differential.rs`), properties of encodings, overlay and walks, and fixtures of the formats (`testdata/format/v2`).
@@ -67,7 +78,8 @@ pub mod view;
 
 pub use format::counts::{AllCounts, Counts};
 pub use format::effect::{Effect, Family, RequestId};
-pub use protocol::error::{ErrorReply, Failure, ReadError};
+pub use format::error::{Failure, ReadError};
+pub use protocol::error::ErrorReply;
 pub use protocol::resp::{Protocol, Reply};
 pub use protocol::stream_id::StreamId;
 pub use view::overlay::{Layered, Overlay, Read, Round, Visitor};

@@ -4,6 +4,7 @@ pub(crate) mod error;
 pub(crate) mod float;
 pub(crate) mod glob;
 pub(crate) mod number;
+pub mod publication;
 pub mod reply_codec;
 pub mod resp;
 pub mod slot;

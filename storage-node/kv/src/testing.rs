@@ -8,12 +8,13 @@ use crate::{
     },
     connection::{
         acl::Users,
-        pubsub::{Listeners, Publication},
+        pubsub::Listeners,
         session::{ClusterView, Node, NodeFacts, QUEUED, Session},
         settings::Settings,
         statistics::Statistics,
     },
-    view::overlay::Visitor,
+    protocol::publication::Publication,
+    view::{overlay::Visitor, scripts::RunningScript},
 };
 use bytes::Bytes;
 use std::{
@@ -219,7 +220,7 @@ impl Node for FixedNode {
         self.scripts.lock().expect("nobody panics with it").find(hash)
     }
 
-    fn running_scripts(&self) -> Vec<scripting::RunningScript> {
+    fn running_scripts(&self) -> Vec<RunningScript> {
         Vec::new()
     }
 

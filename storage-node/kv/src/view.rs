@@ -2,18 +2,15 @@
 
 use crate::{
     Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError,
-    command::{Call, waitarchived::LogArchived},
-    connection::{acl::Rights, pubsub::Publication},
     format::{
         change_stream::NoteKind,
         record::{self, Body, Due, Head, Keyspace, Payload, Prefix, Record},
     },
     limits,
-    protocol::slot,
-    upkeep::expiry::Budget,
+    protocol::{publication::Publication, slot},
 };
 use bytes::Bytes;
-use notifications::{Class, Notice, Written};
+use notifications::{Class, Event, Notice, Written};
 use random::Stream;
 use staging::Staging;
 use std::{cell::Cell, ops::ControlFlow, sync::Arc};
@@ -22,6 +19,7 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 
+mod budget;
 pub(crate) mod draw;
 mod elements;
 mod expiring;
@@ -45,6 +43,7 @@ pub(crate) mod random;
 pub(crate) mod ranges;
 mod renewal;
 mod runs;
+pub mod scripts;
 mod sets;
 mod side;
 mod sizes;
@@ -58,8 +57,11 @@ mod streams;
 mod strings;
 mod values;
 
+pub(crate) use budget::Budget;
 pub use elements::Members;
-pub use facts::{Evaluation, Facts, Layout, LocalNode, Lookups};
+pub(crate) use facts::Permissions;
+pub use facts::{Evaluation, Facts, Layout, LocalNode, LogArchived, Lookups};
+pub use frozen::WithFrames;
 pub(crate) use groups::Group;
 pub(crate) use hashes::split_element;
 pub use hashes::{Field, FieldVisitor};
@@ -82,7 +84,7 @@ pub struct View<'a> {
     hlc: Hlc,
     facts: Facts,
     /// What the user of the command may do, unless it is everything.
-    pub(crate) rights: Option<Arc<Rights>>,
+    pub(crate) rights: Option<Arc<dyn Permissions>>,
     pub(crate) locks: side::Locks,
     notes: notes::Notes,
     keyspace: Keyspace,
@@ -100,8 +102,8 @@ pub struct View<'a> {
     waits: bool,
     /// The instructions that its scripts have taken.
     pub(crate) script_steps: u64,
-    pub(crate) script_memory: crate::command::scripting::MemoryUse,
-    pub(crate) script_time: crate::command::scripting::ScriptTime,
+    pub(crate) script_memory: scripts::MemoryUse,
+    pub(crate) script_time: scripts::ScriptTime,
     used: Vec<Bytes>,
     /// Keys that the call under evaluation wrote, where somebody wants to hear of it.
     written: Vec<Written>,
@@ -202,18 +204,18 @@ impl<'a> View<'a> {
         self.keyspace
     }
 
-    /// A call begins. As in Redis, only one that reads counts its lookups.
-    pub(crate) fn begin(&mut self, call: &Call) {
-        self.select(call.keyspace.database);
+    /// A call begins in a database. As in Redis, only one that reads counts its lookups.
+    pub(crate) fn begin(&mut self, database: u8, only_reads: bool) {
+        self.select(database);
         self.locks.apply = true;
-        (self.counts_lookups, self.is_last_counted) = (call.spec.flags.contains(&"readonly"), false);
+        (self.counts_lookups, self.is_last_counted) = (only_reads, false);
     }
 
-    /// A call has ended well: what it wrote is told as its work.
-    pub(crate) fn notice(&mut self, call: &Call) {
-        self.name_notes(|key, exists| notifications::operation_of(call, key, exists).into());
+    /// A call has ended well: what it wrote is told as its work. The change stream names a write by its first event, or else by the command.
+    pub(crate) fn notice(&mut self, command: &'static str, events_of: impl Fn(&Bytes, bool) -> Vec<Event>) {
+        self.name_notes(|key, exists| events_of(key, exists).first().map_or(command, |(event, _)| event).into());
         if !self.written.is_empty() {
-            let notices = notifications::notices(call, std::mem::take(&mut self.written));
+            let notices = notifications::notices_by(std::mem::take(&mut self.written), events_of);
             self.told.extend(notices.into_iter().flat_map(|notice| notice.publications(self.facts.notifications)));
         }
     }
@@ -302,7 +304,7 @@ impl<'a> View<'a> {
     }
 
     /// Set while the node refuses commands that may add data.
-    pub(crate) fn shortage(&self) -> Option<&'static crate::command::scripting::Shortage> {
+    pub(crate) fn shortage(&self) -> Option<&'static scripts::Shortage> {
         self.facts.shortage
     }
 
@@ -332,17 +334,11 @@ impl<'a> View<'a> {
     }
 
     /// What a script may take here. Where the budget is a brief one, it may take more elsewhere.
-    pub(crate) fn script_budget(&self) -> crate::command::scripting::ScriptBudget {
+    pub(crate) fn script_budget(&self) -> scripts::ScriptBudget {
         let max = self.facts.script_steps_max.min(limits::SCRIPT_STEPS_MAX);
         let steps = max.saturating_sub(self.script_steps);
         let Facts { script_clock: clock, is_prefetch, node, .. } = self.facts;
-        crate::command::scripting::ScriptBudget {
-            steps,
-            clock,
-            is_brief: max < limits::SCRIPT_STEPS_MAX,
-            is_prefetch,
-            node: node.map(|(node, _)| node),
-        }
+        scripts::ScriptBudget { steps, clock, is_brief: max < limits::SCRIPT_STEPS_MAX, is_prefetch, node: node.map(|(node, _)| node) }
     }
 
     /// How far the shard's log is archived; none where the cluster has no archive.

@@ -12,12 +12,9 @@ use strata_base::{FeatureLevel, Hlc, SlotRange};
 use strata_kv::{
     Effect, ErrorReply, Facts, Overlay, Protocol, Reply, View,
     command::{self, Call, Run},
-    connection::{
-        pubsub::Publication,
-        session::{Port, Session},
-    },
+    connection::session::{Port, Session},
     format::record::Keyspace,
-    protocol::resp::RequestReader,
+    protocol::{publication::Publication, resp::RequestReader},
     testing::{FixedNode, MapStore, answer},
     view::notifications::Notifications,
 };

@@ -7,14 +7,15 @@ use strata_base::Hlc;
 use strata_golden::{check_fixture, fixture, hex, unhex};
 use strata_kv::{
     Effect, Family,
-    command::scripting::Library,
     format::{
+        cold::{Frame, Segment},
         entry::Entry,
+        library::Library,
         rdb::{self, Dumped},
         record::{self, Body, Due, Elements, Kind, Payload, Prefix, Record, StreamState, Stub},
     },
     testing::MapStore,
-    upkeep::tiering::{Frame, Segment, name_origins},
+    upkeep::tiering::name_origins,
 };
 
 /// Encoding and meaning of every line of a fixture.

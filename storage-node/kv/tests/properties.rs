@@ -12,6 +12,7 @@ use strata_kv::{
     Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View,
     command::{self, Run},
     format::{
+        cold::{Frame, Segment, Wanted},
         entry::Entry,
         record::{
             self, Body, Chunks, Collection, DATABASES, Due, Elements, Expiring, Head, Keyspace, Kind, Packed, Payload, Prefix, Record,
@@ -22,8 +23,9 @@ use strata_kv::{
     testing::MapStore,
     upkeep::{
         expiry,
-        tiering::{self, Found, Frame, Search, Segment, Uploaded, Wanted, WithFrames},
+        tiering::{self, Found, Search, Uploaded},
     },
+    view::WithFrames,
 };
 use stream::{Random, Requests};
 

@@ -19,7 +19,10 @@ use strata_engine::{
     EngineError,
     tablet::{Tablet, TabletFamily},
 };
-use strata_kv::{Effect, Family, format::record, upkeep::tiering::Segment};
+use strata_kv::{
+    Effect, Family,
+    format::{cold::Segment, record},
+};
 
 /// Reads them.
 pub const DECODER: RowDecoder = RowDecoder { hlc_of, of_entry, of_frame };

@@ -14,7 +14,7 @@ use strata_engine::{
     log::{LogBatch, sync_history::SyncHistory},
     tablet::Tablet,
 };
-use strata_kv::{connection::pubsub::Publication, view::notifications::Notifications};
+use strata_kv::{protocol::publication::Publication, view::notifications::Notifications};
 use strata_node_api::{Answer, Order, RefusalClass};
 
 /// What is worth waking the host for, beside what is urgent.

@@ -11,7 +11,7 @@ use strata_archive::{
 };
 use strata_base::{ArchiveEpoch, Epoch, Hlc, IncarnationId, PeerId, ShardId};
 use strata_engine::log::sync_history::SyncPoint;
-use strata_kv::connection::pubsub::Publication;
+use strata_kv::protocol::publication::Publication;
 use strata_node_api::{Catalog, Checkpointing, SplitPoint};
 
 /// A message between two nodes about one shard, or about all.

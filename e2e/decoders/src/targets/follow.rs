@@ -11,10 +11,11 @@ use strata_base::{FeatureLevel, Hlc, SlotRange, StreamRole};
 use strata_kv::{
     Facts, Overlay, StreamId, View, command,
     format::{
-        change_stream::{self, Position, State, Wanted},
+        change_stream::{self, Position, State},
         mirror::{Batch, Page, ReadRequest, ShardStatus},
     },
     testing::MapStore,
+    upkeep::role::{self, Wanted},
 };
 use strata_node::change_stream::Question;
 
@@ -30,7 +31,7 @@ pub(super) const MIRROR_MESSAGES: Target = Target {
     name: "mirror_messages",
     from: "a mirror, or the clusters on both sides of it",
     sources: &[
-        "storage-node/kv/src/format/mirror/wire.rs",
+        "storage-node/kv/src/format/mirror.rs",
         "storage-node/kv/src/format/change_stream/note.rs",
         "storage-node/kv/src/format/change_stream/state.rs",
         "storage-node/src/change_stream/question.rs",
@@ -55,7 +56,7 @@ fn effects_in(role: StreamRole, requests: impl IntoIterator<Item = Vec<Bytes>>) 
         (MapStore::default(), Overlay::default(), strata_kv::Layout { elements_bytes_max: 0, ..Default::default() });
     let facts = Facts { level: FeatureLevel::NEWEST, stream: 1, may_stream: true, layout, ..Facts::default() };
     let mut view = View::with_facts(&store, &mut overlay, Hlc::from_millis(1), facts);
-    change_stream::settle(&mut view, &Wanted { stream: 1, catalog_version: 1, role: Some(role), cut: None }).expect("a map is readable");
+    role::settle(&mut view, &Wanted { stream: 1, catalog_version: 1, role: Some(role), cut: None }).expect("a map is readable");
     requests.into_iter().for_each(|words| drop(command::parse(words).expect("it is a call").evaluate(&mut view)));
     view.finish().effects
 }

@@ -13,11 +13,11 @@ use strata_engine::log::{StoredEntry, stored};
 use strata_kv::{
     AllCounts, Effect, Family,
     format::{
+        cold::{Frame, Segment},
         entry::Entry,
         record::{self, Body, Chunks, Collection, Due, Elements, Head, Kind, Packed, Prefix, Record, Stub},
     },
     protocol::slot,
-    upkeep::tiering::{Frame, Segment},
 };
 use strata_node::{
     agreement::{Agreement, AgreementKind, Comparison, LogEntry, RecoveryEntry, SplitEntry},
@@ -52,7 +52,7 @@ pub(super) const KEYS: Target = Target {
 pub(super) const FROZEN_VALUES: Target = Target {
     name: "frozen_values",
     from: "a tablet's files, and segments in a bucket",
-    sources: &["storage-node/kv/src/upkeep/tiering.rs"],
+    sources: &["storage-node/kv/src/format/cold.rs"],
     play: frozen_values,
     samples: frozen_samples,
 };

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::Message;
 use strata_archive::{Cut, format::layout::LifeId};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_kv::{Reply, connection::pubsub::Publication};
+use strata_kv::{Reply, protocol::publication::Publication};
 use strata_node::{
     clock::{ClusterClock, Moment},
     host::{HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},

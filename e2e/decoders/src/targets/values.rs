@@ -9,9 +9,12 @@ use crate::{
 use bytes::Bytes;
 use crc::{CRC_64_REDIS, Crc};
 use strata_kv::{
-    command::scripting::{Library, LibraryFunction, payload},
+    command::scripting::payload,
     connection::acl::{UserFile, Users},
-    format::rdb::{self, Dumped, Value},
+    format::{
+        library::{Library, LibraryFunction},
+        rdb::{self, Dumped, Value},
+    },
     view::notifications::Notifications,
 };
 
@@ -54,7 +57,7 @@ pub(super) const DUMPED_VALUES: Target = Target {
 pub(super) const LIBRARIES: Target = Target {
     name: "libraries",
     from: "clients that load functions, and disks",
-    sources: &["storage-node/kv/src/command/scripting/library.rs", "storage-node/kv/src/command/scripting/payload.rs"],
+    sources: &["storage-node/kv/src/format/library.rs", "storage-node/kv/src/command/scripting/payload.rs"],
     play: |bytes| {
         let codes = bounded_by(PACKED_FACTOR, bytes, || payload::decode(&with_end(bytes), 1 << 20));
         let kept = steady(bytes, |bytes| Library::decode("name".into(), bytes), Library::encode);

@@ -6,11 +6,7 @@ use std::sync::Arc;
 use strata_archive::store::{Range, Request};
 use strata_base::Hlc;
 use strata_engine::tablet::Tablet;
-use strata_kv::{
-    Failure, Overlay, ReadError, Reply, View,
-    command::Call,
-    upkeep::tiering::{Wanted, WithFrames},
-};
+use strata_kv::{Failure, Overlay, ReadError, Reply, View, command::Call, format::cold::Wanted, view::WithFrames};
 use strata_node::{bridge::TabletReader, host::request_of};
 
 /// What a tablet answers, with all that the bucket has of it.

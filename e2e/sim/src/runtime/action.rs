@@ -5,7 +5,7 @@ use std::sync::Arc;
 use strata_archive::{Answered, Call, CallId};
 use strata_base::{PeerId, ShardId, StoreId};
 use strata_engine::tablet::Tablet;
-use strata_kv::upkeep::tiering::Wanted;
+use strata_kv::format::cold::Wanted;
 use strata_node::host::{DiskRead, Event, LogRead, MachineId, Mail, Making, PeerMessage, PrefetchJob};
 use strata_node_api::Order;
 

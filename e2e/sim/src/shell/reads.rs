@@ -15,7 +15,7 @@ use crate::{
 };
 use std::sync::Arc;
 use strata_archive::store::SimulatedObjects;
-use strata_kv::upkeep::tiering::Wanted;
+use strata_kv::format::cold::Wanted;
 use strata_node::{
     host::{Command, DiskRead, DiskReadDone, Event, Leased, NotDone, Outcome, PrefetchJob, ReadValue, opened, request_of},
     memory::Account,

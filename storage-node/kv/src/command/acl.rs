@@ -7,9 +7,9 @@ use crate::{
     ErrorReply, Failure, Reply,
     connection::{
         acl::{self, DEFAULT_USER},
+        consumer,
         session::{self, Node, Session},
     },
-    format::change_stream,
     limits,
     protocol::{error::shown, number},
 };
@@ -285,7 +285,7 @@ fn dry_run(arguments: &[Bytes], _: &mut Session, node: &dyn Node) -> Result<Repl
     if let Err(denial) = user.check(&call, level) {
         return Ok(Reply::bulk(denial.explain(name)));
     }
-    let reads_stream = call.spec.name == "mirror|read" || (change_stream::is_request(&call) && node.has_change_stream(user.table()));
+    let reads_stream = call.spec.name == "mirror|read" || (consumer::is_request(&call) && node.has_change_stream(user.table()));
     if reads_stream && let Err(denial) = user.check_change_stream(&call, level) {
         return Ok(Reply::bulk(user.explain_change_stream(&denial, level)));
     }

@@ -5,8 +5,9 @@
 use super::{Keys, Run, Spec, Split};
 use crate::{
     ErrorReply, Failure, Reply, View,
-    command::scripting::{Library, payload},
+    command::scripting::payload,
     connection::session,
+    format::library::Library,
     limits,
     protocol::{error::shown, glob},
 };

@@ -3,7 +3,7 @@
 //! The reply is the key to go on from or nil, the keys, and the common prefixes. `FROM` is the first key in and `TO` the first key out, in the
 //! direction of the walk. Keys of one tag lie side by side, so a page is one seek, and one more for each common prefix.
 
-use super::{Call, Keys, Run, Spec, Split};
+use super::{Keys, Run, Spec, Split};
 use crate::{
     ErrorReply, Failure, Reply, View,
     format::record,
@@ -135,9 +135,8 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     }
     let meta_key = view.keyspace().meta_key(prefix);
     let encode = |key: &[u8]| [&meta_key[..meta_key.len() - prefix.len()], key].concat();
-    let may_read = |key: &Bytes| {
-        view.rights.as_ref().is_none_or(|rights| rights.check(&Call::new(&SPEC, vec![Bytes::new(), key.clone()]), view.level()).is_ok())
-    };
+    let may_read =
+        |key: &Bytes| view.rights.as_ref().is_none_or(|rights| rights.check(SPEC.name, &[Bytes::new(), key.clone()], view.level()).is_ok());
 
     let ((mut low, mut high), mut page) = (options.bounds(prefix), Page::default());
     while low < high {

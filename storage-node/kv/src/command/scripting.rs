@@ -12,7 +12,7 @@
 //! - No shard knows a hash: the node that the client is with remembers scripts, and puts the text in its place.
 //! - A script may use keys that it did not declare, as long as they are in the slot of those that it did.
 //! - Each call of a script is checked against the [`Rights`](crate::connection::acl::Rights) of the user who sent it.
-//! - Functions are scripts that the cluster keeps: see [`Library`].
+//! - Functions are scripts that the cluster keeps: see [`Library`](crate::format::library::Library).
 //! - Where a script takes long, [`Facts::script_steps_max`](crate::Facts::script_steps_max) ends it, and it is evaluated again where nobody waits for it.
 
 use crate::{
@@ -37,19 +37,12 @@ pub mod payload;
 mod remembered;
 pub(crate) mod running;
 mod shortage;
-mod time;
 mod values;
 
 pub use functions::{CALL_TO_READ, CALL_TO_WRITE, libraries_call, needs_libraries, with_libraries, with_library};
-pub use library::{Library, LibraryFunction};
 pub use library_cache::{CachedLibrary, Checked, FIND_LIBRARY, LibraryCache, LibraryCheck};
-pub use memory::{Allowance, Need};
-pub(crate) use memory::{MemoryUse, ScriptBudget};
 pub use remembered::{RecentScripts, Scripts};
-pub use running::RunningScript;
-pub use shortage::Shortage;
 pub use strata_lua::{CpuClock, STACK_BYTES, sha1_hex};
-pub(crate) use time::ScriptTime;
 
 pub use strata_lua::{Memory, Meter, release_state};
 

@@ -153,7 +153,7 @@ fn parse_options<'a>(arguments: &'a [Bytes], takes_store: bool, view: &View<'_>)
     };
     let may_read_any_key = || {
         let spec = if takes_store { &SPEC } else { &super::sort_ro::SPEC };
-        view.rights.as_ref().is_none_or(|rights| rights.allow_with_any_key(&Call::new(spec, arguments.to_vec()), view.level()))
+        view.rights.as_ref().is_none_or(|rights| rights.allow_with_any_key(spec.name, arguments, view.level()))
     };
     let pattern = |option: &str, text: &'a [u8]| match Pattern::of(text) {
         Pattern::Key { .. } if !view.keyspace().is_one_slot => Err(REFUSED),

@@ -1,7 +1,7 @@
 //! `SPUBLISH channel message`: tells everybody who listens to a sharded channel, on all nodes. The reply counts those of this node, as in Redis Cluster.
 
 use super::{Keys, Run, Spec};
-use crate::{Reply, connection::pubsub::Publication};
+use crate::{Reply, protocol::publication::Publication};
 
 /// The row of SPUBLISH.
 pub static SPEC: Spec = Spec {

@@ -6,7 +6,7 @@
 //! Each shard answers how far its log goes and how far the bucket has it. Whoever asks remembers the first, and asks again until the second has come there.
 
 use super::{Keys, Run, Spec};
-use crate::{ErrorReply, Failure, Reply, View, limits, protocol::number};
+use crate::{ErrorReply, Failure, Reply, View, limits, protocol::number, view::LogArchived};
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -22,15 +22,6 @@ pub static SPEC: Spec = Spec {
     summary: "Waits until the writes of this connection are in the bucket.",
     subcommands: &[],
 };
-
-/// How far a shard's log goes, and how far the bucket has it, as indexes of the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogArchived {
-    /// The last applied entry: every write that was answered is in one up to it.
-    pub applied: u64,
-    /// The last archived entry.
-    pub archived: u64,
-}
 
 impl LogArchived {
     /// Reads a shard's reply; what is none is for the client.

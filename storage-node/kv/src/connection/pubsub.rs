@@ -6,7 +6,7 @@ use crate::{
     ErrorReply, Reply,
     command::Call,
     connection::session::{Node, Session},
-    protocol::glob,
+    protocol::{glob, publication::Publication},
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,17 +31,6 @@ impl Kind {
             Kind::Shard => ["smessage", "ssubscribe", "sunsubscribe"],
         }
     }
-}
-
-/// What somebody published.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Publication {
-    /// Whether it is for sharded channels.
-    pub is_sharded: bool,
-    /// The channel.
-    pub channel: Bytes,
-    /// What is told there.
-    pub message: Bytes,
 }
 
 /// What a call of PUBLISH or SPUBLISH tells; none of any other.

@@ -7,11 +7,11 @@ use crate::{
     AllCounts, ErrorReply, Failure, Protocol, Reply,
     command::{
         Call, Run,
-        scripting::{Memory, RunningScript, running},
+        scripting::{Memory, running},
     },
     connection::{
         acl::{DEFAULT_USER, Denial, Rights, User, Users},
-        pubsub::{self, Kind, Listeners, Publication},
+        pubsub::{self, Kind, Listeners},
         settings::Settings,
         statistics::{Refusal, Statistics},
         tracking::{Mode, Tracking},
@@ -19,7 +19,8 @@ use crate::{
     },
     format::record::Keyspace,
     limits,
-    protocol::error::shown,
+    protocol::{error::shown, publication::Publication},
+    view::scripts::RunningScript,
 };
 use bytes::Bytes;
 use std::{

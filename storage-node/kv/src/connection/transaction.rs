@@ -16,14 +16,11 @@ use crate::{
     command::{self, Call, Further, Keys, Run, Spec, call::wrappers, scan, scripting, select},
     connection::{
         acl::Rights,
-        changes,
+        changes, consumer,
         session::{Node, Port, Session},
         shared, watches,
     },
-    format::{
-        change_stream,
-        record::{DATABASES, Keyspace},
-    },
+    format::record::{DATABASES, Keyspace},
     limits,
 };
 use bytes::{Buf, Bytes};
@@ -259,7 +256,7 @@ pub fn call_of(arguments: &[Bytes]) -> Option<Call> {
         &shared::READ,
         &shared::CHANGE,
         &changes::READ,
-        &change_stream::READ_LOG,
+        &consumer::READ_LOG,
         &scan::FROM_KEY,
     ];
     let spec = rows.into_iter().find(|spec| arguments.first().is_some_and(|name| name == spec.name))?;

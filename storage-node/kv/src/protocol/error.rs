@@ -1,6 +1,5 @@
-//! Errors of evaluation, and the one place where Redis's error texts stand.
+//! Error replies, and the one place where Redis's error texts stand.
 
-use crate::upkeep::tiering::Wanted;
 use std::borrow::Cow;
 
 /// An error reply: the text a client sees, without the leading `-`.
@@ -99,43 +98,4 @@ impl ErrorReply {
 pub(crate) fn shown(sent: &[u8], bytes_max: usize) -> Cow<'_, str> {
     let end = sent.iter().position(|byte| *byte == 0).unwrap_or(sent.len());
     String::from_utf8_lossy(&sent[..end.min(bytes_max)])
-}
-
-/// Why a store could not be read.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReadError {
-    /// The disk or the library below failed; the replica must stop.
-    #[error("cannot read the tablet: {0}")]
-    Storage(String),
-    /// A record is not in memory, and the reader was not to wait for the disk: evaluate again with one that may.
-    #[error("the record is not in memory")]
-    Cold,
-    /// It takes longer than it may here: evaluate again where nobody waits for it.
-    #[error("it takes too long")]
-    Long,
-    /// One payload or more lie in the bucket: evaluate again once they were fetched.
-    #[error("the value lies in the object store")]
-    Frozen(Vec<Wanted>),
-    /// A file of the tablet is still in the bucket, and was asked for: evaluate again later.
-    #[error("the restore has not fetched the record yet")]
-    Absent,
-    /// A record does not decode; the replica must stop and be replaced.
-    #[error("the record of key {key:?} is damaged: {reason}")]
-    Corrupt {
-        /// The encoded key.
-        key: Vec<u8>,
-        /// What is wrong with its value.
-        reason: &'static str,
-    },
-}
-
-/// Why a command was not evaluated to an ordinary reply. It has no effects then.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Failure {
-    /// The client's mistake, in Redis's words.
-    #[error(transparent)]
-    Reply(#[from] ErrorReply),
-    /// The store's failure; the host handles it, the client sees a retryable error.
-    #[error(transparent)]
-    Read(#[from] ReadError),
 }

@@ -5,9 +5,9 @@ use crate::{
     AllCounts, StreamId,
     format::{
         change_stream::State,
+        cold::Segment,
         record::{self, Body, Chunks, Collection, DATABASES, Due, Elements, Kind, Prefix, Record, SideKind, SideRecord},
     },
-    upkeep::tiering::Segment,
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};

@@ -24,6 +24,7 @@ use crate::{
         record::{self, Due, Prefix},
     },
     limits,
+    view::Budget,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;
@@ -94,25 +95,6 @@ impl Step {
             Task::Fields(_) | Task::Payload(..) | Task::Side(_) => record::due_key(due_ms, Due::Fields(&[])),
         };
         self.resume_at = key.min(std::mem::take(&mut self.resume_at));
-    }
-}
-
-/// What a step may still remove.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Budget {
-    pub(crate) records: usize,
-    /// Of their keys.
-    pub(crate) bytes: usize,
-}
-
-impl Budget {
-    pub(crate) fn is_spent(&self) -> bool {
-        self.records == 0 || self.bytes == 0
-    }
-
-    pub(crate) fn take(&mut self, records: usize, bytes: usize) {
-        self.records = self.records.saturating_sub(records);
-        self.bytes = self.bytes.saturating_sub(bytes);
     }
 }
 

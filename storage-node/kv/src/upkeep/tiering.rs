@@ -12,19 +12,16 @@
 //!   when somebody looked, and leave its HLC alone: nobody who watches a key sees them.
 //! - Segments are never changed. What a walk through all keys finds no value of is detached; of one that is mostly garbage the rest moves into a new one.
 //! - A frame is named by exactly one record, that of the key which it was made for: RENAME and COPY bring a payload home.
-//!
-//! ```text
-//! segment  key    ff ff ff 00000000 number(4), in the meta family
-//!          value  version(1)=1 incarnation(8) shard(8) object(16) bytes(4) attached_hlc(8) detached_hlc(8) origin
-//! frame           version(1)=1 key_length(4) meta_key, then for each record under the payload's id: key_length(4) key value_length(4) value
-//! ```
 
 use crate::{
     Effect, Failure, Family, Read, ReadError, View, Visitor,
     command::Call,
-    format::record::{self, Body, Head, Payload, Prefix, Record, Stub},
+    format::{
+        cold::{FRAME_BYTES_MAX, Frame, MINUTE_MILLIS, Segment, VERSION, Wanted, minute_of, put_part, split_origin, used_ms},
+        record::{self, Body, Head, Payload, Prefix, Record, Stub},
+    },
 };
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::{AddAssign, ControlFlow},
@@ -35,155 +32,11 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 
-/// The version of frames and of what is known of segments.
-const VERSION: u8 = 1;
-
-/// The longest frame, in bytes: the longest string of one log entry, its key, and what its chunks add. Longer values stay on the disk.
-pub const FRAME_BYTES_MAX: usize = crate::limits::STRING_BYTES_MAX + (128 << 10);
-
 /// What the records of a payload may take as effects, in bytes: what could not come home by one entry stays there.
 const THAWED_BYTES_MAX: usize = crate::limits::EFFECT_BYTES_MAX - (1 << 20);
 
 /// What each effect takes beside its key and value, in bytes, at most.
 const EFFECT_OVERHEAD: usize = 16;
-
-/// All records of one payload.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Frame {
-    /// Keys without the payload's prefix, and values, in the order of keys.
-    records: Vec<(Bytes, Bytes)>,
-}
-
-impl Frame {
-    /// Reads a frame that was made for a key.
-    pub fn decode(mut bytes: Bytes, meta_key: &[u8]) -> Option<Frame> {
-        if bytes.try_get_u8().ok()? != VERSION || take_part(&mut bytes)? != meta_key {
-            return None;
-        }
-        let mut records: Vec<(Bytes, Bytes)> = Vec::new();
-        while !bytes.is_empty() {
-            let record = (take_part(&mut bytes)?, take_part(&mut bytes)?);
-            if records.last().is_some_and(|(last, _)| *last >= record.0) {
-                return None;
-            }
-            records.push(record);
-        }
-        Some(Frame { records })
-    }
-
-    /// The value of a record.
-    pub fn get(&self, key: &[u8]) -> Option<&Bytes> {
-        let place = self.records.binary_search_by(|(of, _)| of[..].cmp(key)).ok()?;
-        Some(&self.records[place].1)
-    }
-
-    /// Keys and values, in order.
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&[u8], &Bytes)> {
-        self.records.iter().map(|(key, value)| (&key[..], value))
-    }
-}
-
-fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
-    let length = bytes.try_get_u32().ok()? as usize;
-    (length <= bytes.len()).then(|| bytes.split_to(length))
-}
-
-fn put_part(out: &mut BytesMut, part: &[u8]) {
-    out.put_u32(part.len() as u32);
-    out.put_slice(part);
-}
-
-/// What a shard knows of a segment.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Segment {
-    /// The incarnation that wrote it.
-    pub incarnation: u64,
-    /// The shard that wrote it.
-    pub shard: u64,
-    /// Its id.
-    pub object: u128,
-    /// Its size, in bytes.
-    pub bytes: u32,
-    /// When the first values were put into it, plus one tick for each later round.
-    pub attached: Hlc,
-    /// When the shard needed it no more; zero while it does.
-    pub detached: Hlc,
-    /// `bucket/path` where it lies elsewhere than in the cluster's own archive, as after a restore into another path; otherwise empty.
-    /// In another store than the archive's, it is `endpoint bucket/path`, from feature level 6 on.
-    pub origin: String,
-}
-
-impl Segment {
-    /// Its value in the meta family.
-    pub fn encode(&self) -> Bytes {
-        const HEAD_BYTES: usize = 53;
-        let mut out = BytesMut::with_capacity(HEAD_BYTES + self.origin.len());
-        out.put_u8(VERSION);
-        out.put_u64(self.incarnation);
-        out.put_u64(self.shard);
-        out.put_u128(self.object);
-        out.put_u32(self.bytes);
-        out.put_u64(self.attached.as_u64());
-        out.put_u64(self.detached.as_u64());
-        out.put_slice(self.origin.as_bytes());
-        out.freeze()
-    }
-
-    /// Reads what [`Segment::encode`] wrote.
-    pub fn decode(mut value: &[u8]) -> Option<Segment> {
-        if value.try_get_u8().ok()? != VERSION {
-            return None;
-        }
-        let (incarnation, shard, object) = (value.try_get_u64().ok()?, value.try_get_u64().ok()?, value.try_get_u128().ok()?);
-        let (bytes, attached, detached) = (value.try_get_u32().ok()?, value.try_get_u64().ok()?, value.try_get_u64().ok()?);
-        let (attached, detached) = (Hlc::from_u64(attached), Hlc::from_u64(detached));
-        Some(Segment { incarnation, shard, object, bytes, attached, detached, origin: String::from_utf8(value.to_vec()).ok()? })
-    }
-}
-
-/// A payload that a command needs from the bucket.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wanted {
-    /// The key that it was frozen for.
-    pub meta_key: Bytes,
-    /// Where its frame lies.
-    pub stub: Stub,
-    /// The segment.
-    pub segment: Segment,
-}
-
-impl Wanted {
-    /// The frame, if these bytes are those that were frozen.
-    pub fn open(&self, bytes: Bytes) -> Option<Frame> {
-        if crc32fast::hash(&bytes) == self.stub.crc32 { Frame::decode(bytes, &self.meta_key) } else { None }
-    }
-}
-
-/// A tablet, and payloads that were fetched.
-pub struct WithFrames<'a> {
-    /// The tablet.
-    pub tablet: &'a dyn Read,
-    /// Each with its place.
-    pub frames: &'a [(Stub, Arc<Frame>)],
-}
-
-impl Read for WithFrames<'_> {
-    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
-        self.tablet.get(family, key)
-    }
-
-    fn scan(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
-        self.tablet.scan(family, from, to, visit)
-    }
-
-    fn scan_back(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
-        self.tablet.scan_back(family, from, to, visit)
-    }
-
-    fn frame(&self, stub: Stub) -> Option<Arc<Frame>> {
-        self.frames.iter().find(|(of, _)| *of == stub).map(|(_, frame)| frame.clone())
-    }
-}
 
 /// Where a look for old values begins, and how far it goes.
 #[derive(Clone, Debug)]
@@ -351,8 +204,6 @@ fn visit_payload(moment: &dyn Read, prefix: Prefix, body: &Body, visit: &mut Vis
     Ok(())
 }
 
-const MINUTE_MILLIS: u64 = 60_000;
-
 /// A value whose frame lies in a segment.
 #[derive(Clone, Debug)]
 pub struct Uploaded {
@@ -448,11 +299,6 @@ pub fn note_uses(view: &mut View<'_>, meta_keys: &[Bytes]) -> Result<(), Failure
     Ok(())
 }
 
-/// When a value was last used, as far as its record says, in milliseconds since the Unix epoch.
-pub(crate) fn used_ms(hlc: Hlc, read_minute: Option<u32>) -> u64 {
-    hlc.millis().max(u64::from(read_minute.unwrap_or(0)) * MINUTE_MILLIS)
-}
-
 /// The record of a key, if its payload still lies there.
 fn frozen_record(view: &mut View<'_>, wanted: &Wanted) -> Result<Option<Record>, Failure> {
     let record = view.stored(&wanted.meta_key)?;
@@ -468,11 +314,6 @@ pub fn wanted_by(call: &Call, view: &mut View<'_>) -> Result<Vec<Wanted>, Failur
         }
     }
     Ok(wanted)
-}
-
-/// The endpoint in a [`Segment::origin`], if it has one, and its `bucket/path`.
-pub fn split_origin(origin: &str) -> (Option<&str>, &str) {
-    origin.split_once(' ').filter(|(store, _)| store.contains("://")).map_or((None, origin), |(store, rest)| (Some(store), rest))
 }
 
 /// What makes the segments of a restored shard findable from an archive elsewhere: those that lie in the archive that it was restored from are named with that
@@ -495,10 +336,6 @@ pub fn name_origins(restored: &dyn Read, origin: &dyn Fn(u64) -> Option<String>)
         ControlFlow::Continue(())
     })?;
     Ok(effects)
-}
-
-fn minute_of(unix_ms: u64) -> u32 {
-    u32::try_from(unix_ms / MINUTE_MILLIS).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use super::{Members, View};
 use crate::{
     Effect, Failure, Family,
     format::record::{self, Due, EXPIRING_BEGIN, EXPIRING_END, Expiring, Record},
-    upkeep::expiry::Budget,
+    view::Budget,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

@@ -1,16 +1,11 @@
 //! What a host gives to the evaluation of a command, and what it gets back.
 
-use crate::{
-    AllCounts, Effect, Reply,
-    command::{
-        Call,
-        scripting::{RunningScript, Shortage},
-        waitarchived::LogArchived,
-    },
-    connection::pubsub::Publication,
-    limits,
-    view::{notifications::Notifications, staging::Staging},
+use super::{
+    notifications::Notifications,
+    scripts::{Allowance, Need, RunningScript, Shortage},
+    staging::Staging,
 };
+use crate::{AllCounts, Effect, Reply, limits, protocol::publication::Publication};
 use bytes::Bytes;
 use std::sync::{Arc, atomic::AtomicBool};
 use strata_base::{FeatureLevel, Hlc, SlotRange, TableId};
@@ -135,16 +130,35 @@ pub struct Lookups {
     pub misses: u64,
 }
 
+/// How far a shard's log goes, and how far the bucket has it, as indexes of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogArchived {
+    /// The last applied entry: every write that was answered is in one up to it.
+    pub applied: u64,
+    /// The last archived entry.
+    pub archived: u64,
+}
+
+/// What the sender of a command may do, for the commands that find out only in the shard which keys and commands they use. `command` is the
+/// name of a row of the command table.
+pub(crate) trait Permissions: Send + Sync {
+    /// Refuses a call that the user may not make, with the reason.
+    fn check(&self, command: &str, arguments: &[Bytes], level: FeatureLevel) -> Result<(), String>;
+
+    /// Whether one set of rules allows the call, and to read every key.
+    fn allow_with_any_key(&self, command: &str, arguments: &[Bytes], level: FeatureLevel) -> bool;
+}
+
 /// The node on which a command is evaluated.
 pub trait LocalNode: std::fmt::Debug + Sync {
     /// The reply to INFO or PUBSUB, for a script in a table.
-    fn answer(&self, table: TableId, call: &Call) -> Reply;
+    fn answer(&self, table: TableId, arguments: &[Bytes]) -> Reply;
 
     /// Lists a long script for as long as its kill switch is held, which this returns. `fcall` is as in [`RunningScript`].
     fn begin_script(&self, table: TableId, fcall: Option<Arc<[Bytes]>>) -> Arc<AtomicBool>;
 
     /// Memory for a script; none if its turn has not come in time. A brief run never waits.
-    fn script_allowance(&'static self, need: crate::command::scripting::Need) -> Option<crate::command::scripting::Allowance>;
+    fn script_allowance(&'static self, need: Need) -> Option<Allowance>;
 
     /// The long scripts of a table that run now.
     fn running_scripts(&self, table: TableId) -> Vec<RunningScript>;

@@ -2,9 +2,11 @@
 
 use super::View;
 use crate::{
-    Effect, Failure, Family, Read, ReadError,
-    format::record::{self, Payload, Prefix, Record, Stub},
-    upkeep::tiering::{self, Frame, Segment, Wanted},
+    Effect, Failure, Family, Read, ReadError, Visitor,
+    format::{
+        cold::{self, Frame, Segment, Wanted},
+        record::{self, Payload, Prefix, Record, Stub},
+    },
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -28,7 +30,7 @@ impl View<'_> {
     pub(super) fn note_use(&mut self, record: &Record) {
         const USED_MAX: usize = 64;
         let is_old = matches!(record.body.payload(), Some(Payload::Under(_)))
-            && tiering::used_ms(record.hlc, record.read_minute) < self.facts.unused_before_ms;
+            && cold::used_ms(record.hlc, record.read_minute) < self.facts.unused_before_ms;
         if is_old
             && self.used.len() < USED_MAX
             && let Some((meta_key, _)) = &self.last
@@ -85,5 +87,31 @@ impl View<'_> {
     /// Writes what is known of a segment.
     pub(crate) fn put_segment(&mut self, number: u32, segment: &Segment) -> Result<(), Failure> {
         self.write(Effect::Put { family: Family::Meta, key: record::segment_key(number), value: segment.encode() })
+    }
+}
+
+/// A tablet, and payloads that were fetched.
+pub struct WithFrames<'a> {
+    /// The tablet.
+    pub tablet: &'a dyn Read,
+    /// Each with its place.
+    pub frames: &'a [(Stub, Arc<Frame>)],
+}
+
+impl Read for WithFrames<'_> {
+    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
+        self.tablet.get(family, key)
+    }
+
+    fn scan(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+        self.tablet.scan(family, from, to, visit)
+    }
+
+    fn scan_back(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
+        self.tablet.scan_back(family, from, to, visit)
+    }
+
+    fn frame(&self, stub: Stub) -> Option<Arc<Frame>> {
+        self.frames.iter().find(|(of, _)| *of == stub).map(|(_, frame)| frame.clone())
     }
 }

@@ -3,8 +3,10 @@
 use super::View;
 use crate::{
     Effect, Failure, Family, Read, ReadError,
-    command::scripting::Library,
-    format::record::{LIBRARIES_BEGIN, LIBRARIES_END, library_key, shared_key},
+    format::{
+        library::Library,
+        record::{LIBRARIES_BEGIN, LIBRARIES_END, library_key, shared_key},
+    },
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

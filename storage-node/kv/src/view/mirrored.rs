@@ -7,12 +7,12 @@ use crate::{
     Effect, ErrorReply, Failure, Family, ReadError,
     format::{
         change_stream::{Change, NoteKind},
+        cold::Wanted,
         mirror::MALFORMED,
         record::{self, Due, Payload, Prefix, Record, SideKind, SideRecord},
     },
     limits,
     protocol::error::shown,
-    upkeep::tiering::Wanted,
     view::staging::Staging,
 };
 use bytes::Bytes;

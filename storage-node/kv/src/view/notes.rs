@@ -3,7 +3,6 @@
 use super::View;
 use crate::{
     Effect, ErrorReply, Failure, Family, Read, ReadError,
-    command::Call,
     format::{
         change_stream::{self, Note, NoteKind, Role, STATE_KEY, State, VIRTUAL},
         mirror::ShardStatus,
@@ -48,12 +47,10 @@ impl View<'_> {
         Ok(self.notes.role.unwrap_or_default())
     }
 
-    /// Refuses a client's write to a standby. Scripts and transactions are judged by their calls; users and functions are each cluster's own.
-    pub(crate) fn check_role(&mut self, call: &Call) -> Result<(), Failure> {
+    /// Refuses a client's write to a standby. `is_write` is asked only where the shard may have a stream.
+    pub(crate) fn check_role(&mut self, is_write: impl FnOnce() -> bool) -> Result<(), Failure> {
         const READ_ONLY: ErrorReply = ErrorReply::fixed("READONLY this table is a standby: write to its primary, or promote it");
-        let is_exempt =
-            || matches!(call.spec.group, "scripting" | "transactions") || matches!(call.spec.name, "shared|change" | "mirror|apply");
-        let is_refused = self.facts.may_stream && call.spec.is_write() && !is_exempt() && self.role()? == Role::Standby;
+        let is_refused = self.facts.may_stream && is_write() && self.role()? == Role::Standby;
         if is_refused { Err(READ_ONLY.into()) } else { Ok(()) }
     }
 

@@ -1,6 +1,10 @@
 //! The overlay: effects that are proposed and not yet applied, seen as if they were.
 
-use crate::{Counts, Effect, Family, ReadError, format::record::Stub, upkeep::tiering::Frame, view::ranges};
+use crate::{
+    Counts, Effect, Family, ReadError,
+    format::{cold::Frame, record::Stub},
+    view::ranges,
+};
 use bytes::Bytes;
 use std::{
     collections::{BTreeMap, VecDeque, btree_map::Entry},

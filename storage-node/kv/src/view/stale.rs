@@ -7,7 +7,7 @@ use super::{Members, View};
 use crate::{
     Failure,
     format::record::{self, Body, Kind, NAMED_BEGIN, NAMED_END, PENDING_BEGIN, PENDING_END, Record, Stale, Sweep},
-    upkeep::expiry::Budget,
+    view::Budget,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;

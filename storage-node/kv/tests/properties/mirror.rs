@@ -8,12 +8,17 @@ use strata_base::{
 use strata_kv::{
     Failure, ReadError, Reply, command,
     format::{
-        change_stream::{NoteKind, Wanted, end_of},
-        mirror::{Batch, Page, Plan, ShardStatus, Trouble, plan},
+        change_stream::{NoteKind, end_of},
+        cold::Segment,
+        mirror::{Batch, Page, ShardStatus},
         record::Stub,
     },
     limits::{MIRROR_FLUSH_KEYS_MAX, MIRROR_THAWS_MAX},
-    upkeep::tiering::{self, Old, Search, Segment, Uploaded},
+    upkeep::{
+        mirror::{Plan, Trouble, plan},
+        role::Wanted,
+        tiering::{self, Old, Search, Uploaded},
+    },
 };
 
 fn table(stream: u64, shards: u16, role: StreamRole) -> Table {

@@ -8,12 +8,15 @@ use strata_kv::{
     Effect, Facts, Family, Overlay, Read, Reply, View,
     command::{self, Call, Run},
     format::{
-        change_stream::{Change, Wanted, changes_of, settle},
+        change_stream::{Change, changes_of},
         entry::Entry,
         record::{Body, Chunks, Collection, DATABASES, Elements, Keyspace, Payload, Prefix, Record},
     },
     testing::MapStore,
-    upkeep::expiry,
+    upkeep::{
+        expiry,
+        role::{Wanted, settle},
+    },
     view::staging::{self, Staging},
 };
 

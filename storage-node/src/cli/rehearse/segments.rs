@@ -13,9 +13,9 @@ use strata_archive::{
 };
 use strata_base::Hlc;
 use strata_engine::tablet::{Tablet, TabletFamily};
-use strata_kv::{
-    format::record::{self, Stub},
-    upkeep::tiering::{Segment, Wanted},
+use strata_kv::format::{
+    cold::{Segment, Wanted},
+    record::{self, Stub},
 };
 
 /// Maximum number of segments in memory.

@@ -7,7 +7,11 @@ use std::{
     cell::{Cell, OnceCell, RefCell},
     sync::Arc,
 };
-use strata_kv::{Failure, Family, Read, ReadError, Reply, View, Visitor, command::Call, format::record::Stub, upkeep::tiering::Frame};
+use strata_kv::{
+    Failure, Family, Read, ReadError, Reply, View, Visitor,
+    command::Call,
+    format::{cold::Frame, record::Stub},
+};
 
 /// How a command is metered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

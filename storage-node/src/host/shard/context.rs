@@ -18,7 +18,7 @@ use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{ArchiveEpoch, ShardId, StoreId, TableId};
 use strata_engine::tablet::{CachedTablet, Tablet};
-use strata_kv::{connection::pubsub::Publication, format::record::Prefix, view::notifications::Notifications};
+use strata_kv::{format::record::Prefix, protocol::publication::Publication, view::notifications::Notifications};
 use strata_node_api::TableState;
 use strata_raft_group::Settings;
 

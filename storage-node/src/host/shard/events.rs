@@ -15,7 +15,10 @@ use std::sync::{Arc, atomic::Ordering};
 use strata_archive::write::log::Position;
 use strata_base::{ShardId, StoreId};
 use strata_engine::tablet::{Tablet, TabletDigest};
-use strata_kv::{command::Run, connection::changes, format::change_stream};
+use strata_kv::{
+    command::Run,
+    connection::{changes, consumer},
+};
 use strata_raft_group::Place;
 
 impl<T> ShardTurn<'_, T> {
@@ -100,7 +103,7 @@ impl<T> ShardTurn<'_, T> {
         if !replica.has_room() || !is_routed_to(command.slots, replica.slots()) {
             return self.cx.env.refuse(command.token, NotDone::Busy);
         }
-        if change_stream::is_for_host(&command.call) {
+        if consumer::is_for_host(&command.call) {
             log::on_call(replica, &mut self.cx, command);
             return self.cx.touch(shard);
         }

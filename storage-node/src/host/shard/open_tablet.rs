@@ -156,7 +156,7 @@ mod tests {
     use crate::bridge::ViewReader;
     use strata_base::Hlc;
     use strata_engine::tablet::{MemoryTablet, TabletFamily};
-    use strata_kv::{Read, upkeep::tiering::Segment};
+    use strata_kv::{Read, format::cold::Segment};
 
     #[test]
     fn a_tablet_from_another_archive_says_where_its_segments_lie() {

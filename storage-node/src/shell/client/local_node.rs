@@ -10,12 +10,9 @@ use script_memory::ScriptMemory;
 use std::sync::{Arc, OnceLock, PoisonError, Weak, atomic::AtomicBool};
 use strata_base::TableId;
 use strata_kv::{
-    ErrorReply, LocalNode, Lookups, Reply,
-    command::{
-        Call,
-        scripting::{Allowance, Need, RunningScript},
-    },
+    ErrorReply, LocalNode, Lookups, Reply, command,
     connection::{session::Session, settings::STREAM_BLOCK_ENTRIES},
+    view::scripts::{Allowance, Need, RunningScript},
 };
 
 /// There is one in a process. The host starts before clients are served, so their side is attached later.
@@ -57,14 +54,14 @@ impl Local {
 }
 
 impl LocalNode for Local {
-    fn answer(&self, table: TableId, call: &Call) -> Reply {
+    fn answer(&self, table: TableId, arguments: &[Bytes]) -> Reply {
         let Some(view) = self.view() else {
             return Reply::Error(ErrorReply::fixed("LOADING the node does not serve clients yet; try again"));
         };
         let routes = view.host.routes.borrow().clone();
         let named = routes.catalog().tables.iter().find(|named| named.id == table);
         let name = named.map(|named| Bytes::from(named.name.clone())).unwrap_or_default();
-        call.answer(&mut Session::default(), &view.in_table(&name))
+        command::parse(arguments.to_vec()).map_or_else(Reply::Error, |call| call.answer(&mut Session::default(), &view.in_table(&name)))
     }
 
     fn begin_script(&self, table: TableId, fcall: Option<Arc<[Bytes]>>) -> Arc<AtomicBool> {

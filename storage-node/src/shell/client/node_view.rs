@@ -19,16 +19,18 @@ use strata_kv::{
     AllCounts, ErrorReply, Reply,
     command::{
         scan::Tickets,
-        scripting::{LibraryCache, Memory, RunningScript},
+        scripting::{LibraryCache, Memory},
     },
     connection::{
         acl::Users,
-        pubsub::{Listeners, Publication},
+        pubsub::Listeners,
         session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Session, node_id},
         settings::Settings,
         shared::CHANGED,
         statistics::Statistics,
     },
+    protocol::publication::Publication,
+    view::scripts::RunningScript,
 };
 
 /// Counters of a node's clients.

@@ -27,10 +27,11 @@ use strata_kv::{
     Reply,
     command::{Call, monitor, scripting::Scripts},
     connection::{
-        pubsub::{Listeners, Publication},
+        pubsub::Listeners,
         session::Session,
         tracking::{Invalidation, Trackers},
     },
+    protocol::publication::Publication,
 };
 use tokio::sync::{broadcast, oneshot};
 

@@ -346,7 +346,7 @@ impl Router {
         // This connection waits for each command in turn here, so nothing of its own can be ahead in that shard's queue.
         let (shard, is_beside_queue) = (target.shard, !call.spec.is_write() && call.patience().is_none() && tag.is_none());
         // A reader of the change stream asks many times for one reply, and has its own reservation.
-        let room = if strata_kv::format::change_stream::is_for_host(call) { ReplyRoom::default() } else { self.room() };
+        let room = if strata_kv::connection::consumer::is_for_host(call) { ReplyRoom::default() } else { self.room() };
         // What waits is not to be given to a client that went away.
         let interest = call.patience().map(|_| (Abandoned(room.clone()), token.withdrawable()));
         let command = Command {

@@ -6,7 +6,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering::Relaxed},
 };
 use strata_base::TableId;
-use strata_kv::command::scripting::RunningScript;
+use strata_kv::view::scripts::RunningScript;
 
 /// A script is listed for as long as its evaluation holds its kill switch.
 #[derive(Debug, Default)]

@@ -32,7 +32,7 @@ use std::{
     time::Duration,
 };
 use strata_base::StoreId;
-use strata_kv::connection::pubsub::Publication;
+use strata_kv::protocol::publication::Publication;
 use tokio::{
     runtime::Handle,
     sync::{mpsc, watch},

@@ -17,7 +17,10 @@ use strata_archive::{
 };
 use strata_base::{ArchiveEpoch, Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId};
 use strata_engine::log::sync_history::SyncPoint;
-use strata_kv::{ErrorReply, Reply, RequestId, connection::pubsub::Publication, protocol::reply_codec};
+use strata_kv::{
+    ErrorReply, Reply, RequestId,
+    protocol::{publication::Publication, reply_codec},
+};
 use strata_node_api::SplitPoint;
 
 /// Wall clocks from here on are none: the hybrid clock has 48 bits for milliseconds since the Unix epoch.

@@ -27,8 +27,10 @@ use strata_archive::{
 };
 use strata_kv::{
     ErrorReply,
-    format::record::describe_key,
-    upkeep::tiering::{Frame, Wanted},
+    format::{
+        cold::{Frame, Wanted},
+        record::describe_key,
+    },
 };
 use tokio::time::timeout;
 use tracing::{Instrument, Span};

@@ -18,8 +18,9 @@ use strata_kv::{
     command::{self, mirror::status_call},
     format::{
         change_stream::{Role, hlc_of},
-        mirror::{Batch, Page, Pass, Plan, ReadRequest, ShardStatus, plan},
+        mirror::{Batch, Page, ReadRequest, ShardStatus},
     },
+    upkeep::mirror::{Pass, Plan, plan},
 };
 use strata_node::change_stream::{Audience, limits};
 

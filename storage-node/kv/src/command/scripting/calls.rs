@@ -109,7 +109,7 @@ impl<'a, 'view> Calls<'a, 'view> {
             ("wait", _) => call.wait_in_script(),
             ("time", _) => Ok(time::reply(self.view.now_ms())),
             _ if name == "info" || name.starts_with("pubsub|") => {
-                self.view.node().map(|(node, table)| node.answer(table, call)).ok_or(NOT_ALLOWED.into())
+                self.view.node().map(|(node, table)| node.answer(table, &call.arguments)).ok_or(NOT_ALLOWED.into())
             }
             _ => Err(NOT_ALLOWED.into()),
         }
@@ -117,7 +117,9 @@ impl<'a, 'view> Calls<'a, 'view> {
 
     fn check_rights(&self, call: &Call) -> Result<(), ErrorReply> {
         let Some(rights) = &self.view.rights else { return Ok(()) };
-        rights.check(call, self.view.level()).map_err(|reason| ErrorReply::new(format!("ERR ACL failure in script: {reason}")))
+        rights
+            .check(call.spec.name, &call.arguments, self.view.level())
+            .map_err(|reason| ErrorReply::new(format!("ERR ACL failure in script: {reason}")))
     }
 
     /// Refuses keys that another shard may have, now or later.

@@ -8,10 +8,11 @@
 //!
 //! Each call of a function with upvalues runs the library anew. So what its functions share outlives no call, other than in Redis, where it stays until the server restarts.
 
-use super::{Admission, Entry, Library, MAY_WRITE, Run};
+use super::{Admission, Entry, MAY_WRITE, Run};
 use crate::{
     ErrorReply, Failure, Reply, View,
     command::{self, Call, Further, Keys, Spec, Split},
+    format::library::Library,
     protocol::number,
 };
 use bytes::Bytes;

@@ -9,10 +9,10 @@
 //! The version of a library is the hash of its record, so nothing is stored for it, and it survives new leaders, restores and table switches.
 //! No two libraries have the same function. A check therefore reads one record, and scans the others only if the function is not in it.
 
-use super::Library;
 use crate::{
     ErrorReply, Failure, Reply, View,
     command::{Call, Keys, Run, Spec, Split},
+    format::library::Library,
     limits,
 };
 use bytes::Bytes;

@@ -3,46 +3,14 @@
 //! Nobody knows how much a script needs before it has run. While others have the large allowances it runs with a small one. If that is too
 //! little, it is undone, waits for a large one, and runs again. It holds no allowance while it waits, so scripts cannot block each other.
 
-use crate::{ErrorReply, Failure, LocalNode, ReadError, Reply, View};
-use std::any::Any;
-use strata_lua::{Budget, CpuClock, MEMORY_BYTES_MAX, Memory};
+use crate::{
+    ErrorReply, Failure, ReadError, Reply, View,
+    view::scripts::{Allowance, MemoryUse, Need, ScriptBudget},
+};
+use strata_lua::{Budget, MEMORY_BYTES_MAX, Memory};
 
 /// Ends a run that lacks memory. Clients get the error of [`too_large`] instead.
 pub(super) const NEEDS_MORE: ErrorReply = ErrorReply::fixed("OOM the script needs a larger part of the memory limit");
-
-/// The allowance that a script asks for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Need {
-    /// For a brief run on a thread that must not wait.
-    Brief,
-    /// For a brief run that only finds out which records to prefetch.
-    Prefetch,
-    /// A large one if that is free, or else a small one.
-    Any,
-    /// A large one.
-    Large,
-}
-
-/// The right to use some memory, until this is dropped.
-#[derive(Debug)]
-pub struct Allowance {
-    /// How much.
-    pub memory: Memory,
-    /// Whether [`Need::Large`] would get more.
-    pub is_small: bool,
-    /// The node's guard of the script's turn.
-    pub turn: Option<Box<dyn Any>>,
-}
-
-/// A script's [`Budget`] before it has its memory.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ScriptBudget {
-    pub steps: u64,
-    pub clock: Option<CpuClock>,
-    pub is_brief: bool,
-    pub is_prefetch: bool,
-    pub node: Option<&'static dyn LocalNode>,
-}
 
 impl ScriptBudget {
     /// Waits for an allowance. Fails with [`ReadError::Long`] if none comes in time.
@@ -84,18 +52,6 @@ pub(super) fn too_large(memory: Memory) -> ErrorReply {
     ))
 }
 
-/// The memory that the scripts of one command use outside of Lua.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct MemoryUse {
-    /// Whether a small allowance was too little.
-    pub needs_large: bool,
-    /// The allowance of the script that runs now. It also bounds the reply to each call, and the script's writes and messages together.
-    pub bytes_max: Option<usize>,
-    /// The memory of the effects that the command had before this script.
-    pub earlier_bytes: usize,
-    pub published_bytes: usize,
-}
-
 /// Whether the running script has written and published more than its allowance.
 pub(super) fn is_exceeded(view: &View<'_>) -> bool {
     let MemoryUse { bytes_max, earlier_bytes, published_bytes, .. } = view.script_memory;
@@ -119,11 +75,7 @@ pub(super) fn with_enough(view: &mut View<'_>, evaluate: impl Fn(&mut View<'_>) 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        Facts, Lookups, Overlay,
-        command::{self, Call, scripting::RunningScript},
-        testing::MapStore,
-    };
+    use crate::{Facts, LocalNode, Lookups, Overlay, command, testing::MapStore, view::scripts::RunningScript};
     use bytes::Bytes;
     use std::sync::{Arc, atomic::AtomicBool};
     use strata_base::{Hlc, TableId};
@@ -139,7 +91,7 @@ mod tests {
             Some(Allowance { memory, is_small, turn: None })
         }
 
-        fn answer(&self, _: TableId, _: &Call) -> Reply {
+        fn answer(&self, _: TableId, _: &[Bytes]) -> Reply {
             Reply::Null
         }
 

@@ -2,23 +2,8 @@
 //!
 //! Only a script that has left the event loop is listed. A killed script has no effects, so there is no `UNKILLABLE`.
 
-use crate::{ErrorReply, Failure, Reply, command::Call, connection::session::Node, limits};
-use bytes::Bytes;
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering::Relaxed},
-};
-
-/// A script or function that a node runs now.
-#[derive(Clone, Debug, Default)]
-pub struct RunningScript {
-    /// For a function, the FCALL that began it; the second word is its name.
-    pub fcall: Option<Arc<[Bytes]>>,
-    /// How long it has run, in milliseconds.
-    pub millis: u64,
-    /// The script ends soon after this is set.
-    pub is_killed: Arc<AtomicBool>,
-}
+use crate::{ErrorReply, Failure, Reply, command::Call, connection::session::Node, limits, view::scripts::RunningScript};
+use std::sync::atomic::Ordering::Relaxed;
 
 impl RunningScript {
     fn busy(&self) -> ErrorReply {

@@ -7,16 +7,7 @@
 //! | `allow-oom` | runs, and may add data |
 //! | any other with a shebang, and any other function | is refused |
 
-use crate::{ErrorReply, View, command::Spec};
-
-/// The node refuses commands that may add data.
-#[derive(Debug)]
-pub struct Shortage {
-    /// The reply to such commands.
-    pub error: ErrorReply,
-    /// Whether there is still room for the scripts that Redis lets add data. Otherwise every call that may add data fails.
-    pub has_room_for_scripts: bool,
-}
+use crate::{ErrorReply, View, command::Spec, view::scripts::Shortage};
 
 /// Decides which calls of one script are refused.
 pub(super) struct Admission {

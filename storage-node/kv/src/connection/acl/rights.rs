@@ -1,7 +1,10 @@
 //! The rules of a restricted user on their way to a shard, for calls that find out only there which keys and commands they use: scripts, KEYRANGE, and SORT with patterns.
 
 use super::{Names, User, selector::Selector};
-use crate::command::Call;
+use crate::{
+    command::{self, Call},
+    view::Permissions,
+};
 use bytes::Bytes;
 use std::sync::Arc;
 use strata_base::FeatureLevel;
@@ -19,16 +22,6 @@ impl Rights {
         call.spec.group == "scripting" || matches!(call.spec.name, "sort" | "sort_ro" | "keyrange")
     }
 
-    /// Refuses a call that the user may not make, with the reason.
-    pub(crate) fn check(&self, call: &Call, level: FeatureLevel) -> Result<(), String> {
-        self.user.check(call, level).map_err(|denial| denial.reason(&self.name))
-    }
-
-    /// Whether one set of rules allows the call, and to read every key.
-    pub(crate) fn allow_with_any_key(&self, call: &Call, level: FeatureLevel) -> bool {
-        self.user.selectors.iter().any(|selector| selector.reads_all_keys() && selector.check(call, level).is_ok())
-    }
-
     /// The name, then a line for each set of rules. Passwords stay behind.
     pub fn encode(&self) -> Bytes {
         let rules = |selector: &Selector| [b"\n", &selector.describe()[..]].concat();
@@ -44,10 +37,27 @@ impl Rights {
     }
 }
 
+impl Permissions for Rights {
+    fn check(&self, command: &str, arguments: &[Bytes], level: FeatureLevel) -> Result<(), String> {
+        let call = call_of(command, arguments).ok_or_else(|| format!("'{command}' is no command"))?;
+        self.user.check(&call, level).map_err(|denial| denial.reason(&self.name))
+    }
+
+    fn allow_with_any_key(&self, command: &str, arguments: &[Bytes], level: FeatureLevel) -> bool {
+        let is_allowed =
+            |call: Call| self.user.selectors.iter().any(|selector| selector.reads_all_keys() && selector.check(&call, level).is_ok());
+        call_of(command, arguments).is_some_and(is_allowed)
+    }
+}
+
+fn call_of(name: &str, arguments: &[Bytes]) -> Option<Call> {
+    Some(Call::new(command::find(name.as_bytes())?, arguments.to_vec()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{command, connection::acl::Users};
+    use crate::connection::acl::Users;
 
     fn words(line: &'static str) -> Vec<Bytes> {
         line.split(' ').map(Bytes::from).collect()
@@ -63,7 +73,7 @@ mod tests {
         for (line, is_allowed) in
             [("GET cart:1", true), ("GET f(x)", true), ("SET log:1 x", true), ("SET cart:1 x", false), ("GET log:1", false)]
         {
-            assert_eq!(rights.check(&command::parse(words(line)).expect("a call"), FeatureLevel::NEWEST).is_ok(), is_allowed, "{line}");
+            assert_eq!(rights.check(&line[..3], &words(line), FeatureLevel::NEWEST).is_ok(), is_allowed, "{line}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The state of a shard's stream, and how it follows the catalog. From feature level 6 on.
+//! The state of a shard's stream. From feature level 6 on.
 //!
 //! ```text
 //! key       ff 00 03 00000000
@@ -8,10 +8,9 @@
 //!
 //! It is an ordinary row, so snapshots, splits and restores carry it along with exactly the data that it describes.
 
-use super::end_of;
-use crate::{Failure, StreamId, View, format::record::take_id};
+use crate::{StreamId, format::record::take_id};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use strata_base::{Hlc, IncarnationId, StreamRole, TableId};
+use strata_base::{Hlc, IncarnationId, TableId};
 use xxhash_rust::xxh3::xxh3_64;
 
 const VERSION: u8 = 1;
@@ -79,78 +78,6 @@ pub struct State {
     pub promoted: Hlc,
     /// Its position at that time. The old primary may follow it if it has written nothing later.
     pub inherited: Position,
-}
-
-/// What the catalog wants of a shard.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Wanted {
-    /// The id of its stream.
-    pub stream: u64,
-    /// The version of the catalog.
-    pub catalog_version: u64,
-    /// None without a stream.
-    pub role: Option<StreamRole>,
-    /// If the shard was restored, the HLC of its cut.
-    pub cut: Option<Hlc>,
-}
-
-impl Wanted {
-    /// The role that a shard is to have now.
-    fn role_after(&self, state: &State) -> (Role, Takeover) {
-        let is_own = state.stream == self.stream;
-        // A restored standby waits like any other, even if it was ready: the demotion that it saw may be over.
-        let is_following = state.role == Role::Standby && !(is_own && state.takeover == Takeover::Ready);
-        match self.role {
-            _ if is_own && state.catalog_version > self.catalog_version => (state.role, state.takeover),
-            None => (Role::Off, Takeover::Unplanned),
-            Some(StreamRole::Successor) if is_following => (Role::Standby, Takeover::Awaited),
-            Some(StreamRole::Primary | StreamRole::Successor) => (Role::Primary, Takeover::Unplanned),
-            Some(StreamRole::Standby) => (Role::Standby, Takeover::Unplanned),
-        }
-    }
-
-    /// Whether a shard needs no entry.
-    pub fn is_met_by(&self, state: &State) -> bool {
-        let has_role = self.role_after(state) == (state.role, state.takeover);
-        // A node that has no catalog yet cannot tell.
-        self.catalog_version == 0 || (has_role && (state.stream == self.stream || state.role == Role::Off))
-    }
-
-    fn next(&self, old: State, hlc: Hlc, is_empty: bool) -> State {
-        let (stream, (role, takeover)) = (self.stream, self.role_after(&old));
-        let next = State { role, stream, catalog_version: self.catalog_version, takeover, ..old };
-        if old.stream != stream || old.role == Role::Off {
-            let position = match (old.role, self.cut) {
-                (Role::Standby, _) => old.position,
-                (Role::Primary, Some(cut)) => Position { stream: old.stream, id: end_of(cut) },
-                _ if is_empty => Position::default(),
-                // No stream has this data, and no table will have inherited it.
-                _ => Position { stream, id: StreamId::MAX },
-            };
-            let began_empty = is_empty && old.stream != stream;
-            let promoted = match (old.role, role) {
-                (Role::Primary, Role::Standby) => self.cut.unwrap_or_default(),
-                (Role::Standby, Role::Standby) => old.cut(),
-                _ => Hlc::ZERO,
-            };
-            return State { since: hlc, began_empty, promoted, demoted: hlc, position, inherited: Position::default(), ..next };
-        }
-        match role {
-            Role::Standby if old.role != role => State { demoted: hlc, position: Position { stream, id: end_of(hlc) }, ..next },
-            Role::Primary if old.position.stream != stream => State { promoted: hlc, inherited: old.position, ..next },
-            Role::Standby | Role::Primary | Role::Off => next,
-        }
-    }
-}
-
-/// The leader's step: brings the shard's state to what is wanted, and returns it.
-pub fn settle(view: &mut View<'_>, wanted: &Wanted) -> Result<State, Failure> {
-    let old = view.stored_stream()?;
-    if wanted.is_met_by(&old) {
-        return Ok(old);
-    }
-    let next = wanted.next(old, view.hlc(), view.is_empty());
-    view.put_stream(&next).map(|()| next)
 }
 
 impl Position {

@@ -3,7 +3,10 @@
 use super::unreadable::Unreadable;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Hlc, IncarnationId, ShardId};
-use strata_kv::upkeep::tiering::{Live, Segment, Uploaded};
+use strata_kv::{
+    format::cold::Segment,
+    upkeep::tiering::{Live, Uploaded},
+};
 use strata_node_api::Frozen;
 
 #[derive(Default)]

@@ -11,7 +11,10 @@ use crate::{host::shard::request_of, limits};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use strata_archive::{Answered, Call, CallId, Place, format::layout::Layout, store::Response};
-use strata_kv::upkeep::tiering::{Segment, Uploaded, Wanted};
+use strata_kv::{
+    format::cold::{Segment, Wanted},
+    upkeep::tiering::Uploaded,
+};
 
 /// Ranged reads that are under way.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -10,8 +10,11 @@ use strata_archive::{
 };
 use strata_engine::tablet::TabletRead;
 use strata_kv::{
-    format::record::{Record, Stub},
-    upkeep::tiering::{self, Live, Search, Segment, Uploaded},
+    format::{
+        cold::Segment,
+        record::{Record, Stub},
+    },
+    upkeep::tiering::{self, Live, Search, Uploaded},
 };
 
 /// The sizes of a walk's pieces of work.

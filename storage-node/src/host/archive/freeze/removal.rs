@@ -15,7 +15,7 @@ use strata_base::{
     ShardId,
     planted::{Mistake, planted},
 };
-use strata_kv::upkeep::tiering::Segment;
+use strata_kv::format::cold::Segment;
 
 /// The rows that a shard had when the walk began.
 type Rows = BTreeMap<u32, Segment>;

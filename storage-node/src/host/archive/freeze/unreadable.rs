@@ -9,7 +9,7 @@ use crate::limits;
 use std::collections::BTreeMap;
 use strata_archive::format::layout::{Name, ObjectId};
 use strata_base::{IncarnationId, ShardId};
-use strata_kv::{format::record::describe_key, upkeep::tiering::Segment};
+use strata_kv::format::{cold::Segment, record::describe_key};
 
 /// The unreadable values of a batch or of a walk.
 #[derive(Default)]

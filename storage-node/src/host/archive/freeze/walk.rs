@@ -40,7 +40,10 @@ use strata_base::{
     Hlc, IncarnationId, ShardId,
     planted::{Mistake, planted},
 };
-use strata_kv::upkeep::tiering::{Search, Segment, Uploaded};
+use strata_kv::{
+    format::cold::Segment,
+    upkeep::tiering::{Search, Uploaded},
+};
 
 /// What a walk needs to know of its node and shard.
 pub(super) struct Context<'a> {

@@ -39,9 +39,13 @@ use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::{Access, Reach, Tablet, TabletMoment};
 use strata_kv::{
     Evaluation, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor,
-    command::{Call, Run, waitarchived::LogArchived},
-    format::record::Stub,
-    upkeep::tiering::{self, Frame, Wanted, WithFrames},
+    command::{Call, Run},
+    format::{
+        cold::{Frame, Wanted},
+        record::Stub,
+    },
+    upkeep::tiering,
+    view::{LogArchived, WithFrames},
 };
 
 /// The right to read a tablet at any later moment: when it was given, this node led, and nobody else could.

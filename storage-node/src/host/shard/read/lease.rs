@@ -42,8 +42,7 @@ use strata_engine::tablet::{Reach, Tablet};
 use strata_kv::{
     AllCounts, Facts, ReadError, Reply,
     command::{self, Call, Run},
-    connection::{changes, watches},
-    format::change_stream,
+    connection::{changes, consumer, watches},
 };
 use strata_raft_group::Role;
 
@@ -120,11 +119,7 @@ impl ReadLease {
             return Leased::Host;
         }
         // What is archived, and what has changed, only the host knows.
-        if call.spec.is_write()
-            || changes::is_read(call)
-            || change_stream::is_for_host(call)
-            || matches!(call.spec.run, Run::UntilArchived(_))
-        {
+        if call.spec.is_write() || changes::is_read(call) || consumer::is_for_host(call) || matches!(call.spec.run, Run::UntilArchived(_)) {
             return Leased::Host;
         }
         if !self.is_wanted.load(Ordering::Relaxed) {

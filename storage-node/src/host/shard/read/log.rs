@@ -34,7 +34,7 @@ pub struct LogRead<T> {
     applied: (u64, Hlc),
 }
 
-/// Takes a call of which [`is_for_host`](strata_kv::format::change_stream::is_for_host) holds.
+/// Takes a call of which [`is_for_host`](strata_kv::connection::consumer::is_for_host) holds.
 pub(in crate::host::shard) fn on_call<T>(
     replica: &mut Replica<T>,
     cx: &mut LoopContext<'_, T>,

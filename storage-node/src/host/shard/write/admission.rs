@@ -4,10 +4,7 @@ use super::prefetch::Purpose;
 use crate::host::shard::context::LoopContext;
 use strata_archive::write::log::Fence;
 use strata_base::planted::{Mistake, planted};
-use strata_kv::{
-    ErrorReply,
-    command::{Spec, scripting::Shortage},
-};
+use strata_kv::{ErrorReply, command::Spec, view::scripts::Shortage};
 
 impl<T> LoopContext<'_, T> {
     /// Whether this node may propose anything of its own accord, such as documents to agree on.

@@ -27,8 +27,10 @@ use strata_base::{
 };
 use strata_engine::tablet::Tablet;
 use strata_kv::{
-    Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View, command::Run, connection::pubsub::Publication,
-    format::entry::Entry, protocol::reply_codec,
+    Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View,
+    command::Run,
+    format::entry::Entry,
+    protocol::{publication::Publication, reply_codec},
 };
 
 /// What one round came to.

@@ -8,10 +8,13 @@ use std::sync::Arc;
 use strata_base::planted::{Mistake, planted};
 use strata_kv::{
     Evaluation, Facts, Failure, ReadError, View,
-    format::change_stream,
+    format::{
+        change_stream,
+        cold::{Frame, Segment, Wanted},
+    },
     upkeep::{
-        expiry,
-        tiering::{self, Frame, Segment, Uploaded, Wanted},
+        expiry, role,
+        tiering::{self, Uploaded},
         trim::{self, ForeignKeys},
     },
 };
@@ -38,7 +41,7 @@ pub(crate) enum Maintenance {
     /// Remove keys that belong to the other half of a split.
     Trim(ForeignKeys),
     /// Take the role that the catalog gives. A new stream begins `lead_ms` ahead of the clock.
-    Stream { wanted: change_stream::Wanted, lead_ms: u64 },
+    Stream { wanted: role::Wanted, lead_ms: u64 },
 }
 
 /// What a step came to.
@@ -76,7 +79,7 @@ impl Maintenance {
             Maintenance::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
             Maintenance::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
             Maintenance::Trim(foreign) => trim::remove(view, foreign).map(|()| Kept::Done),
-            Maintenance::Stream { wanted, .. } => change_stream::settle(view, wanted).map(|state| Kept::Stream(state.into())),
+            Maintenance::Stream { wanted, .. } => role::settle(view, wanted).map(|state| Kept::Stream(state.into())),
             Maintenance::Forget(removed) => tiering::forget(view, removed).map(|()| Kept::Done),
             Maintenance::Thaw(value) => tiering::thaw(view, &value.0, &value.1).map(|_| Kept::Done),
             Maintenance::NoteUses(meta_keys) => tiering::note_uses(view, meta_keys).map(|()| Kept::Done),

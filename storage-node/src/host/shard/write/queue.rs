@@ -14,7 +14,7 @@ use crate::{
 };
 use bytes::Bytes;
 use strata_base::planted::{Mistake, planted};
-use strata_kv::{Reply, Round, connection::pubsub::Publication};
+use strata_kv::{Reply, Round, protocol::publication::Publication};
 
 /// A command that waits for evaluation.
 pub(crate) struct Queued<T> {

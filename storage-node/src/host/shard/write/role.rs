@@ -21,7 +21,10 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::{TabletChange, TabletFamily};
-use strata_kv::format::change_stream::{Role, State, Wanted};
+use strata_kv::{
+    format::change_stream::{Role, State},
+    upkeep::role::Wanted,
+};
 use strata_node_api::{MirrorReport, StreamReport, TableState};
 
 /// What a leader knows of its shard's stream, in this term.

@@ -31,8 +31,10 @@ use strata_archive::{
 use strata_base::{IncarnationId, ShardId};
 use strata_kv::{
     ReadError,
-    format::record::Stub,
-    upkeep::tiering::{Frame, Segment, Wanted},
+    format::{
+        cold::{Frame, Segment, Wanted},
+        record::Stub,
+    },
 };
 
 /// A value on its way home.
@@ -90,7 +92,7 @@ impl ReadValue {
 pub fn request_of(wanted: &Wanted, place: &Place, layout: &Layout) -> Option<Call> {
     let Segment { incarnation, shard, object, origin, .. } = &wanted.segment;
     let name = Name::Segment(IncarnationId(*incarnation), ShardId(*shard), u64::from(wanted.stub.segment), ObjectId(*object));
-    let (store, origin) = strata_kv::upkeep::tiering::split_origin(origin);
+    let (store, origin) = strata_kv::format::cold::split_origin(origin);
     let store = store.unwrap_or(&place.store).to_owned();
     let (place, key) = match origin.split_once('/') {
         None => (place.clone(), layout.key(name)),

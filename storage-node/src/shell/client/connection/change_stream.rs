@@ -11,8 +11,9 @@ use std::io;
 use strata_kv::{
     ErrorReply, Reply,
     command::Call,
+    connection::consumer::{self, Request},
     format::{
-        change_stream::{self, Request},
+        change_stream,
         mirror::{MALFORMED, ReadRequest},
     },
 };
@@ -20,7 +21,7 @@ use tokio::time::Instant;
 
 /// Whether a call reads the stream, if its table has one.
 pub(super) fn may_read(call: &Call) -> bool {
-    call.spec.name == "mirror|read" || change_stream::is_request(call)
+    call.spec.name == "mirror|read" || consumer::is_request(call)
 }
 
 impl Connection {
@@ -32,7 +33,7 @@ impl Connection {
         output: &mut BytesMut,
     ) -> io::Result<Option<Reply>> {
         const UNHEARD: ErrorReply = ErrorReply::fixed("ERR the change stream is being turned on or off; try again");
-        if !self.router.has_stream() && change_stream::is_request(&call) {
+        if !self.router.has_stream() && consumer::is_request(&call) {
             let reply = self.route_to_shards(call.clone(), follower_deadline, output).await?;
             if reply != Some(Reply::Error(change_stream::VIRTUAL)) {
                 return Ok(reply);

@@ -13,7 +13,10 @@ use std::{
     sync::{Condvar, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
-use strata_kv::command::scripting::{Allowance, Memory, Meter, Need};
+use strata_kv::{
+    command::scripting::{Memory, Meter},
+    view::scripts::{Allowance, Need},
+};
 
 /// How long a script waits for its turn. Its command is overdue after that.
 const PATIENCE: Duration = Duration::from_millis(limits::COMMAND_DEADLINE_MILLIS);

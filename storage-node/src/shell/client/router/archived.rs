@@ -6,10 +6,8 @@ use std::{collections::BTreeMap, time::Duration};
 use strata_base::SlotRange;
 use strata_kv::{
     Reply,
-    command::{
-        Call,
-        waitarchived::{self, LogArchived},
-    },
+    command::{Call, waitarchived},
+    view::LogArchived,
 };
 use tokio::time::{Instant, interval};
 

@@ -14,8 +14,9 @@ use strata_base::{Hlc, SlotRange};
 use strata_kv::{
     ErrorReply, Reply, StreamId,
     command::mirror::status_call,
+    connection::consumer::{Request, Start, Wants},
     format::{
-        change_stream::{OFF, Request, Start, Wants, end_of, hlc_of},
+        change_stream::{OFF, end_of, hlc_of},
         mirror::{Page, ReadRequest, ShardStatus},
     },
 };

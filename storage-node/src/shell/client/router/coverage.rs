@@ -14,7 +14,7 @@ use strata_base::SlotRange;
 use strata_kv::{
     ErrorReply, Reply,
     command::{Call, scan::Cursor},
-    connection::pubsub::Publication,
+    protocol::publication::Publication,
 };
 use tokio::sync::broadcast;
 

@@ -23,8 +23,11 @@ use strata_archive::{
 };
 use strata_base::{Hlc, IncarnationId, ShardId};
 use strata_kv::{
-    format::record::{describe_key, meta_key},
-    upkeep::tiering::{Live, Segment},
+    format::{
+        cold::Segment,
+        record::{describe_key, meta_key},
+    },
+    upkeep::tiering::Live,
 };
 
 const PATIENCE_MILLIS: u64 = 20_000;

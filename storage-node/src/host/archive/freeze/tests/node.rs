@@ -37,8 +37,11 @@ use strata_engine::{
 };
 use strata_kv::{
     AllCounts, Overlay, View, command,
-    format::record::Stub,
-    upkeep::tiering::{self, Found, Search, Segment, Uploaded, Wanted},
+    format::{
+        cold::{Segment, Wanted},
+        record::Stub,
+    },
+    upkeep::tiering::{self, Found, Search, Uploaded},
 };
 use strata_node_api::{ArchiveClaim, Frozen, Member, MemberRole};
 

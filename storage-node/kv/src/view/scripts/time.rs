@@ -16,7 +16,7 @@ pub(crate) enum ScriptTime {
 
 impl ScriptTime {
     /// Notes that another script is about to run, and says whether there is time for it.
-    pub(super) fn may_begin(&mut self, clock: impl FnOnce() -> Duration) -> bool {
+    pub(crate) fn may_begin(&mut self, clock: impl FnOnce() -> Duration) -> bool {
         match *self {
             ScriptTime::NoScript => *self = ScriptTime::OneScript,
             ScriptTime::OneScript => *self = ScriptTime::Since(clock()),

@@ -1,9 +1,11 @@
 //! A change as consumers see it: an entry of a Redis stream. The guide to the change stream describes its fields.
 
-use super::{Change, NoteKind};
 use crate::{
     Effect, Protocol, Reply,
-    format::record::{self, Body, Chunks, Collection, Elements, Kind, NAMED_BEGIN, Prefix, Record},
+    format::{
+        change_stream::{Change, NoteKind},
+        record::{self, Body, Chunks, Collection, Elements, Kind, NAMED_BEGIN, Prefix, Record},
+    },
     protocol::number::Digits,
     view::{score_of, split_element, split_fields},
 };

@@ -1,9 +1,21 @@
-//! The mirror's decisions: whether a standby may follow a source, what to read next, and how to cut it for the standby's shards.
+//! The mirror: a client of two clusters, which carries the changes of a table to its standby.
+//!
+//! ```text
+//! MIRROR STATUS of the standby, then of the source ─► plan ─► MIRROR READ at the source ─► MIRROR APPLY at the standby
+//! ```
+//!
+//! - The mirror remembers nothing between two passes. Each shard of the standby stores its position in the entry that applies the changes.
+//! - A batch names the position that it continues. So a late, repeated or rival one changes nothing.
+//! - A mirrored change names its origin, and is never mirrored again.
+//!
+//! This module has the mirror's decisions: whether a standby may follow a source, what to read next, and how to cut it for the standby's shards.
 
-use super::{Batch, Page, ReadRequest, ShardStatus};
 use crate::{
     StreamId,
-    format::change_stream::{Change, Position, Role, Takeover, end_of},
+    format::{
+        change_stream::{Change, Position, Role, Takeover, end_of},
+        mirror::{Batch, Page, ReadRequest, ShardStatus},
+    },
     limits,
 };
 use strata_base::{

@@ -3,12 +3,11 @@
 use crate::{
     ErrorReply, Reply, StreamId,
     command::{Call, xrange, xread},
+    format::change_stream::{NAME, is_name},
 };
 use bytes::Bytes;
 use std::time::Duration;
 use strata_base::SlotRange;
-
-const NAME: &[u8] = b"__changes__";
 
 /// What a consumer asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,11 +44,6 @@ pub enum Wants {
     All(StreamId),
     /// XINFO STREAM: when no later write can come before its start.
     Position,
-}
-
-/// Whether a key names the stream.
-pub fn is_name(key: &[u8]) -> bool {
-    key.strip_prefix(NAME).is_some_and(|rest| matches!(rest, [] | [b':', ..]))
 }
 
 /// Whether a call reads the stream, if its table has one.

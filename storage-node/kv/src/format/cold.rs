@@ -1,0 +1,145 @@
+//! Cold values: the frame of a payload in the bucket, and the row that a shard keeps of each segment. A public format, version 1.
+//!
+//! ```text
+//! segment  key    ff ff ff 00000000 number(4), in the meta family
+//!          value  version(1)=1 incarnation(8) shard(8) object(16) bytes(4) attached_hlc(8) detached_hlc(8) origin
+//! frame           version(1)=1 key_length(4) meta_key, then for each record under the payload's id: key_length(4) key value_length(4) value
+//! ```
+
+use super::record::Stub;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use strata_base::Hlc;
+
+/// The version of frames and of what is known of segments.
+pub(crate) const VERSION: u8 = 1;
+
+/// The longest frame, in bytes: the longest string of one log entry, its key, and what its chunks add. Longer values stay on the disk.
+pub const FRAME_BYTES_MAX: usize = crate::limits::STRING_BYTES_MAX + (128 << 10);
+
+pub(crate) const MINUTE_MILLIS: u64 = 60_000;
+
+/// All records of one payload.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Frame {
+    /// Keys without the payload's prefix, and values, in the order of keys.
+    records: Vec<(Bytes, Bytes)>,
+}
+
+impl Frame {
+    /// Reads a frame that was made for a key.
+    pub fn decode(mut bytes: Bytes, meta_key: &[u8]) -> Option<Frame> {
+        if bytes.try_get_u8().ok()? != VERSION || take_part(&mut bytes)? != meta_key {
+            return None;
+        }
+        let mut records: Vec<(Bytes, Bytes)> = Vec::new();
+        while !bytes.is_empty() {
+            let record = (take_part(&mut bytes)?, take_part(&mut bytes)?);
+            if records.last().is_some_and(|(last, _)| *last >= record.0) {
+                return None;
+            }
+            records.push(record);
+        }
+        Some(Frame { records })
+    }
+
+    /// The value of a record.
+    pub fn get(&self, key: &[u8]) -> Option<&Bytes> {
+        let place = self.records.binary_search_by(|(of, _)| of[..].cmp(key)).ok()?;
+        Some(&self.records[place].1)
+    }
+
+    /// Keys and values, in order.
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&[u8], &Bytes)> {
+        self.records.iter().map(|(key, value)| (&key[..], value))
+    }
+}
+
+fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
+    let length = bytes.try_get_u32().ok()? as usize;
+    (length <= bytes.len()).then(|| bytes.split_to(length))
+}
+
+pub(crate) fn put_part(out: &mut BytesMut, part: &[u8]) {
+    out.put_u32(part.len() as u32);
+    out.put_slice(part);
+}
+
+/// What a shard knows of a segment.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Segment {
+    /// The incarnation that wrote it.
+    pub incarnation: u64,
+    /// The shard that wrote it.
+    pub shard: u64,
+    /// Its id.
+    pub object: u128,
+    /// Its size, in bytes.
+    pub bytes: u32,
+    /// When the first values were put into it, plus one tick for each later round.
+    pub attached: Hlc,
+    /// When the shard needed it no more; zero while it does.
+    pub detached: Hlc,
+    /// `bucket/path` where it lies elsewhere than in the cluster's own archive, as after a restore into another path; otherwise empty.
+    /// In another store than the archive's, it is `endpoint bucket/path`, from feature level 6 on.
+    pub origin: String,
+}
+
+impl Segment {
+    /// Its value in the meta family.
+    pub fn encode(&self) -> Bytes {
+        const HEAD_BYTES: usize = 53;
+        let mut out = BytesMut::with_capacity(HEAD_BYTES + self.origin.len());
+        out.put_u8(VERSION);
+        out.put_u64(self.incarnation);
+        out.put_u64(self.shard);
+        out.put_u128(self.object);
+        out.put_u32(self.bytes);
+        out.put_u64(self.attached.as_u64());
+        out.put_u64(self.detached.as_u64());
+        out.put_slice(self.origin.as_bytes());
+        out.freeze()
+    }
+
+    /// Reads what [`Segment::encode`] wrote.
+    pub fn decode(mut value: &[u8]) -> Option<Segment> {
+        if value.try_get_u8().ok()? != VERSION {
+            return None;
+        }
+        let (incarnation, shard, object) = (value.try_get_u64().ok()?, value.try_get_u64().ok()?, value.try_get_u128().ok()?);
+        let (bytes, attached, detached) = (value.try_get_u32().ok()?, value.try_get_u64().ok()?, value.try_get_u64().ok()?);
+        let (attached, detached) = (Hlc::from_u64(attached), Hlc::from_u64(detached));
+        Some(Segment { incarnation, shard, object, bytes, attached, detached, origin: String::from_utf8(value.to_vec()).ok()? })
+    }
+}
+
+/// A payload that a command needs from the bucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Wanted {
+    /// The key that it was frozen for.
+    pub meta_key: Bytes,
+    /// Where its frame lies.
+    pub stub: Stub,
+    /// The segment.
+    pub segment: Segment,
+}
+
+impl Wanted {
+    /// The frame, if these bytes are those that were frozen.
+    pub fn open(&self, bytes: Bytes) -> Option<Frame> {
+        if crc32fast::hash(&bytes) == self.stub.crc32 { Frame::decode(bytes, &self.meta_key) } else { None }
+    }
+}
+
+/// The endpoint in a [`Segment::origin`], if it has one, and its `bucket/path`.
+pub fn split_origin(origin: &str) -> (Option<&str>, &str) {
+    origin.split_once(' ').filter(|(store, _)| store.contains("://")).map_or((None, origin), |(store, rest)| (Some(store), rest))
+}
+
+/// When a value was last used, as far as its record says, in milliseconds since the Unix epoch.
+pub(crate) fn used_ms(hlc: Hlc, read_minute: Option<u32>) -> u64 {
+    hlc.millis().max(u64::from(read_minute.unwrap_or(0)) * MINUTE_MILLIS)
+}
+
+pub(crate) fn minute_of(unix_ms: u64) -> u32 {
+    u32::try_from(unix_ms / MINUTE_MILLIS).unwrap_or(u32::MAX)
+}
