@@ -39,7 +39,7 @@ pub use archive::{first_catalog, required_files};
 pub use command::{Command, NotDone, Outcome, ReplyRoom};
 pub use event::{AppendId, Effect, Event, Restart, Wants};
 pub use event_log::{HostEvent, InTerm};
-pub use files::{FilesDone, FilesWork, ReplayError, count_foreign, digest, pack, replay, seal, supply_file};
+pub use files::{FilesDone, FilesWork, ReplayError, count_foreign, digest, pack, replay, seal, supply_file, take_census};
 pub use machine::{Machine, MachineId, ReportPart};
 pub use mail::{Mail, Mailbox};
 pub use peer_message::{Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, PeerMessage, SyncGossip};

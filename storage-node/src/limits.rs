@@ -431,6 +431,9 @@ pub const SEGMENT_BYTES: usize = 8 << 20;
 /// How many keys are passed in one look for old values.
 pub const FREEZE_KEYS_AT_ONCE: usize = 100_000;
 
+/// After the count of a census, a node rests for so many times as long. Counts thus take a fifth of one core at most.
+pub const CENSUS_REST_FACTOR: u64 = 4;
+
 /// Maximum number of shards whose walks run at once. Each holds one segment in memory.
 pub const FREEZE_TURNS_MAX: usize = 4;
 

@@ -179,7 +179,7 @@ mistakes! {
     EarlierBackupRemoved = "earlier-backup-removed",
     /// Segments are removed by the floor alone, whatever backups need.
     BackupSegmentsRemoved = "backup-segments-removed",
-    /// A walk forgets what its earlier turns met, so a segment that keys need counts as garbage.
+    /// A census ends before the last key, so a segment that keys need counts as garbage.
     SegmentDetachedInUse = "segment-detached-in-use",
     /// A value is frozen though somebody wrote to its key since it was looked at.
     FrozenOverWrite = "frozen-over-write",

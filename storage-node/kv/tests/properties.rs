@@ -255,16 +255,16 @@ impl Shard {
         result
     }
 
-    fn search(&self, from: Bytes, unused_since_ms: u64, sparse: BTreeSet<u32>) -> Found {
-        let (now_ms, number_min, sparse) = (0, 0, Arc::new(sparse));
-        let search = Search { from, now_ms, unused_since_ms, bytes_max: 1_000, keys_max: 10, number_min, sparse };
+    fn search(&self, unused_since_ms: u64, sparse: BTreeSet<u32>) -> Found {
+        let ((from, start, now_ms, number_min), sparse) = (Default::default(), Arc::new(sparse));
+        let search = Search { from, start, now_ms, unused_since_ms, bytes_max: 1_000, keys_max: 10, number_min, sparse };
         tiering::find(&self.tablet, &search).expect("a map is always readable")
     }
 
     /// Moves values that lie apart into a segment, and those that lie in sparse ones.
     fn freeze(&mut self, hlc: Hlc, sparse: BTreeSet<u32>) {
         self.apply(self.rounds.len());
-        let found = self.search(Bytes::new(), u64::MAX, sparse);
+        let found = self.search(u64::MAX, sparse);
         let number = found.number;
         let (incarnation, shard, object, bytes, attached, detached, origin) = Default::default();
         let segment = Segment { incarnation, shard, object, bytes, attached, detached, origin };
@@ -286,19 +286,12 @@ impl Shard {
         self.apply(self.rounds.len());
     }
 
-    /// Removes segments that a walk through all keys finds no value of.
+    /// Removes segments that a census finds no value of.
     fn remove_unneeded_segments(&mut self, hlc: Hlc) {
         self.apply(self.rounds.len());
-        let (mut seen, mut live, mut next) = (None, BTreeSet::new(), Some(Bytes::new()));
-        while let Some(from) = next {
-            let found = self.search(from, 0, BTreeSet::new());
-            seen.get_or_insert(found.segments);
-            live.extend(found.live.into_keys());
-            next = found.next;
-        }
-        let unneeded: Vec<(u32, Segment)> = seen.into_iter().flatten().filter(|(number, _)| !live.contains(number)).collect();
-        self.evaluate(hlc, 0, true, |view| tiering::detach(view, &unneeded)).expect("a map is always readable");
-        self.frames.retain(|(stub, _)| live.contains(&stub.segment));
+        let census = tiering::Census::take(&self.tablet, || true).expect("a map is always readable");
+        self.evaluate(hlc, 0, true, |view| tiering::detach(view, &census.unneeded())).expect("a map is always readable");
+        self.frames.retain(|(stub, _)| census.live.contains_key(&stub.segment));
     }
 
     /// Evaluates as a host does: what lies in a segment is fetched, or brought home first.

@@ -9,7 +9,10 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Weak},
+};
 use strata_archive::{
     Entry,
     format::{
@@ -20,7 +23,10 @@ use strata_archive::{
 };
 use strata_base::{ShardId, SlotRange};
 use strata_engine::tablet::{Supply, Tablet, TabletChange, TabletDigest, TabletFamily, TabletMoment};
-use strata_kv::upkeep::trim::{self, ForeignKeys};
+use strata_kv::upkeep::{
+    tiering::Census,
+    trim::{self, ForeignKeys},
+};
 
 /// Work with files, in the order given; digests end when they end.
 pub enum FilesWork {
@@ -114,14 +120,21 @@ pub enum FilesWork {
     ClearFetched,
     /// Look for values that nobody used for long. Comes back as [`FilesDone::Packed`].
     Pack {
-        /// Whose.
-        shard: ShardId,
         /// Which attempt.
         attempt: u64,
         /// The moment.
         moment: Box<dyn TabletMoment>,
         /// Where to look, and what earlier looks found for the same segment.
         search: Box<Look>,
+    },
+    /// Count the cold values in each segment. Comes back as [`FilesDone::Counted`].
+    Census {
+        /// Which attempt.
+        attempt: u64,
+        /// The moment.
+        moment: Box<dyn TabletMoment>,
+        /// Dangles once nobody waits for the count, which then ends.
+        job: Weak<()>,
     },
     /// Count the first keys outside a shard's slots. Comes back as [`FilesDone::CountedForeign`].
     CountForeign {
@@ -226,12 +239,17 @@ pub enum FilesDone {
     },
     /// Values that nobody used for long.
     Packed {
-        /// Whose.
-        shard: ShardId,
         /// Which attempt.
         attempt: u64,
         /// They, as a segment.
         result: Result<Packed, String>,
+    },
+    /// The cold values of a shard were counted.
+    Counted {
+        /// Which attempt.
+        attempt: u64,
+        /// Its segments and their use.
+        result: Result<Census, String>,
     },
     /// Keys outside a shard's slots were counted.
     CountedForeign {
@@ -276,13 +294,16 @@ pub fn count_foreign(
 }
 
 /// Has a moment looked through for old values by whoever may wait for the disk, who tells [`FilesDone::Packed`].
-pub fn pack(
-    shard: ShardId,
-    attempt: u64,
-    (moment, search): (Box<dyn TabletMoment>, Box<Look>),
-    tell: impl FnOnce(FilesDone) + Send + 'static,
-) {
-    moment.read(Box::new(move |read| tell(FilesDone::Packed { shard, attempt, result: archive::pack(read, *search) })));
+pub fn pack(attempt: u64, (moment, search): (Box<dyn TabletMoment>, Box<Look>), tell: impl FnOnce(FilesDone) + Send + 'static) {
+    moment.read(Box::new(move |read| tell(FilesDone::Packed { attempt, result: archive::pack(read, *search) })));
+}
+
+/// Does [`FilesWork::Census`] on the moment's own thread.
+pub fn take_census(attempt: u64, moment: Box<dyn TabletMoment>, job: Weak<()>, tell: impl FnOnce(FilesDone) + Send + 'static) {
+    moment.read(Box::new(move |read| {
+        let result = Census::take(&ViewReader(Box::new(read)), || job.strong_count() > 0).map_err(|error| error.to_string());
+        tell(FilesDone::Counted { attempt, result });
+    }));
 }
 
 /// Does [`FilesWork::Supply`].

@@ -30,7 +30,7 @@ use strata_engine::{
 };
 use strata_node::{
     descriptor::ReplicaRecord,
-    host::{FIRST_GENERATION, FilesDone, FilesWork, Restart, Stores, count_foreign, digest, pack, replay, seal, supply_file},
+    host::{FIRST_GENERATION, FilesDone, FilesWork, Restart, Stores, count_foreign, digest, pack, replay, seal, supply_file, take_census},
 };
 
 /// What survives a crash, less what was not synced.
@@ -232,9 +232,14 @@ impl Disk {
                 files.fetched.clear();
                 return None;
             }
-            FilesWork::Pack { shard, attempt, moment, search } => {
+            FilesWork::Pack { attempt, moment, search } => {
                 let (told, tells) = sync_channel(1);
-                pack(shard, attempt, (moment, search), move |done| drop(told.send(done)));
+                pack(attempt, (moment, search), move |done| drop(told.send(done)));
+                return tells.recv().ok();
+            }
+            FilesWork::Census { attempt, moment, job } => {
+                let (told, tells) = sync_channel(1);
+                take_census(attempt, moment, job, move |done| drop(told.send(done)));
                 return tells.recv().ok();
             }
             FilesWork::CountForeign { shard, slots, index, moment } => {

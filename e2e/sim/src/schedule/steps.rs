@@ -122,6 +122,7 @@ impl Step {
             FilesWork::ClearFetched => Step::ClearFetched,
             FilesWork::ReadCheckpoint { .. }
             | FilesWork::FindFetched
+            | FilesWork::Census { .. }
             | FilesWork::CountForeign { .. }
             | FilesWork::Digest { .. }
             | FilesWork::Pack { .. } => {

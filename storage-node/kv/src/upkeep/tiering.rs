@@ -10,25 +10,29 @@
 //!   expire time.
 //! - The leader runs [`freeze`], [`thaw`] and [`note_read`] as commands of its own, like [`crate::upkeep::expiry::remove_due`]. They change a key only if it is as it was
 //!   when somebody looked, and leave its HLC alone: nobody who watches a key sees them.
-//! - Segments are never changed. What a walk through all keys finds no value of is detached; of one that is mostly garbage the rest moves into a new one.
+//! - Segments are never changed. What a [`Census`] finds no value of is detached; of one that is mostly garbage the rest moves into a new one.
 //! - A frame is named by exactly one record, that of the key which it was made for: RENAME and COPY bring a payload home.
 
+mod census;
+
+pub use census::{Census, Live};
+
 use crate::{
-    Effect, Failure, Family, Read, ReadError, View, Visitor,
+    AllCounts, Effect, Failure, Family, Read, ReadError, View, Visitor,
     command::Call,
     format::{
         cold::{FRAME_BYTES_MAX, Frame, MINUTE_MILLIS, Segment, VERSION, Wanted, minute_of, put_part, split_origin, used_ms},
-        record::{self, Body, Head, Payload, Prefix, Record, Stub},
+        record::{self, Body, Head, Keyspace, Payload, Prefix, Record, Stub},
     },
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    ops::{AddAssign, ControlFlow},
+    ops::ControlFlow,
     sync::Arc,
 };
 use strata_base::{
-    Hlc,
+    Hlc, SlotRange,
     planted::{Mistake, planted},
 };
 
@@ -43,6 +47,8 @@ const EFFECT_OVERHEAD: usize = 16;
 pub struct Search {
     /// The first meta key; empty: from the beginning of the slots.
     pub from: Bytes,
+    /// Where the walk began. It wraps around at the end of the shard, and ends before this key.
+    pub start: Bytes,
     /// The time now, in milliseconds since the Unix epoch.
     pub now_ms: u64,
     /// Values that were neither written nor read since are old, in milliseconds since the Unix epoch.
@@ -60,14 +66,12 @@ pub struct Search {
 /// What a look came to.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// Old values, in the order of keys.
+    /// Old values, in the order of the walk.
     pub old: Vec<Old>,
-    /// Values in sparse segments, in the order of keys.
+    /// Values in sparse segments, in the order of the walk.
     pub sparse: Vec<Uploaded>,
-    /// Where the next look begins; none at the end of the shard.
+    /// Where the next look begins; none at the end of the walk.
     pub next: Option<Bytes>,
-    /// What was passed that lies in the bucket, by segment.
-    pub live: BTreeMap<u32, Live>,
     /// The shard's segments from [`Search::number_min`] on.
     pub segments: BTreeMap<u32, Segment>,
     /// The number of the next segment.
@@ -76,22 +80,6 @@ pub struct Found {
     pub keys: usize,
     /// The size of the old and the sparse values, and of what was read of values that are too large to move.
     pub bytes: usize,
-}
-
-/// Values that lie in the bucket, and that keys need.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Live {
-    /// The keys.
-    pub keys: u64,
-    /// The size of the values, in bytes.
-    pub bytes: u64,
-}
-
-impl AddAssign for Live {
-    fn add_assign(&mut self, other: Live) {
-        self.keys += other.keys;
-        self.bytes += other.bytes;
-    }
 }
 
 /// A value that nobody used for long.
@@ -105,47 +93,74 @@ pub struct Old {
     pub frame: Bytes,
 }
 
+/// A random place among the keys of a shard, for [`Search::start`]. Walks that are cut short by changes of leader thus reach all keys in the end.
+pub fn random_start(slots: SlotRange, counts: &AllCounts, mut draw: impl FnMut() -> u64) -> Bytes {
+    // A database is chosen by its number of keys.
+    let (nth_key, mut passed) = (draw() % counts.total().keys.max(1), 0);
+    let chosen = counts.iter().find(|(_, counts)| {
+        passed += counts.keys;
+        nth_key < passed
+    });
+    let slot = slots.first() + (draw() % (u64::from(slots.last() - slots.first()) + 1)) as u16;
+    Keyspace { database: chosen.map_or(0, |(database, _)| database), ..Keyspace::of(slots) }.place_bound(slot, draw() as u32)
+}
+
 /// Looks for old values in one moment of a tablet.
 pub fn find(moment: &dyn Read, search: &Search) -> Result<Found, ReadError> {
-    let (mut found, mut failed, mut keys, mut bytes) = (Found { number: search.number_min, ..Found::default() }, None, 0, 0);
-    moment.scan(Family::Meta, (&search.from[..]).max(record::CLIENTS_BEGIN), record::CLIENTS_END, &mut |meta_key, value| {
-        if keys == search.keys_max || bytes >= search.bytes_max {
-            found.next = Some(Bytes::copy_from_slice(meta_key));
-            return ControlFlow::Break(());
-        }
-        keys += 1;
-        match old_value(moment, search, meta_key, value) {
-            Ok(Look::Old(old)) => {
-                bytes += old.frame.len();
-                found.old.push(*old);
+    let segments = segments_from(moment, search.number_min)?;
+    let number = segments.last_key_value().map_or(search.number_min, |(number, _)| number + 1);
+    let mut found = Found { segments, number, ..Found::default() };
+    let [from, start] = [&search.from, &search.start].map(|key| (&key[..]).max(record::CLIENTS_BEGIN));
+    let ranges = if from < start { vec![(from, start)] } else { vec![(from, record::CLIENTS_END), (record::CLIENTS_BEGIN, start)] };
+    for (from, to) in ranges.into_iter().filter(|(from, to)| from < to) {
+        let mut passed = Ok(());
+        moment.scan(Family::Meta, from, to, &mut |meta_key, value| {
+            if found.keys == search.keys_max || found.bytes >= search.bytes_max {
+                found.next = Some(Bytes::copy_from_slice(meta_key));
+                return ControlFlow::Break(());
             }
-            Ok(Look::Frozen(stub)) => {
-                *found.live.entry(stub.segment).or_default() += Live { keys: 1, bytes: stub.bytes.into() };
-                if search.sparse.contains(&stub.segment) {
-                    match Record::decode(meta_key, &Bytes::copy_from_slice(value)) {
-                        Ok(record) => found.sparse.push(Uploaded { meta_key: Bytes::copy_from_slice(meta_key), record, stub }),
-                        Err(error) => failed = Some(error),
-                    }
-                    bytes += stub.bytes as usize;
-                }
-            }
-            Ok(Look::TooLarge(read)) => bytes += read,
-            Ok(Look::Other) => {}
-            Err(error) => failed = Some(error),
+            passed = found.pass(moment, search, meta_key, value);
+            if passed.is_err() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        passed?;
+        if found.next.is_some() {
+            break;
         }
-        if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    })?;
-    moment.scan(Family::Meta, &record::segment_key(search.number_min), record::SEGMENTS_END, &mut |key, row| {
+    }
+    Ok(found)
+}
+
+impl Found {
+    fn pass(&mut self, moment: &dyn Read, search: &Search, meta_key: &[u8], value: &[u8]) -> Result<(), ReadError> {
+        self.keys += 1;
+        match old_value(moment, search, meta_key, value)? {
+            Look::Old(old) => {
+                self.bytes += old.frame.len();
+                self.old.push(*old);
+            }
+            Look::Frozen(stub) if search.sparse.contains(&stub.segment) => {
+                let record = Record::decode(meta_key, &Bytes::copy_from_slice(value))?;
+                self.bytes += stub.bytes as usize;
+                self.sparse.push(Uploaded { meta_key: Bytes::copy_from_slice(meta_key), record, stub });
+            }
+            Look::TooLarge(read) => self.bytes += read,
+            Look::Frozen(_) | Look::Other => {}
+        }
+        Ok(())
+    }
+}
+
+/// The rows of a shard's segments from a number on.
+fn segments_from(moment: &dyn Read, number_min: u32) -> Result<BTreeMap<u32, Segment>, ReadError> {
+    let (mut segments, mut failed) = (BTreeMap::new(), None);
+    moment.scan(Family::Meta, &record::segment_key(number_min), record::SEGMENTS_END, &mut |key, row| {
         match record::split_segment_key(key).zip(Segment::decode(row)) {
-            Some((number, segment)) => {
-                found.number = found.number.max(number + 1);
-                found.segments.insert(number, segment);
-            }
+            Some((number, segment)) => drop(segments.insert(number, segment)),
             None => failed = Some(ReadError::Corrupt { key: key.to_vec(), reason: "the segment does not decode" }),
         }
         ControlFlow::Continue(())
     })?;
-    failed.map_or(Ok(Found { keys, bytes, ..found }), Err)
+    failed.map_or(Ok(segments), Err)
 }
 
 enum Look {
@@ -216,9 +231,9 @@ pub struct Uploaded {
 }
 
 impl Uploaded {
-    /// Whether it lay in the bucket before, in another segment.
-    pub fn was_frozen(&self) -> bool {
-        matches!(self.record.body.payload(), Some(Payload::Frozen(_)))
+    /// The segment that it lay in before, if it was cold.
+    pub fn old_segment(&self) -> Option<u32> {
+        if let Some(Payload::Frozen(stub)) = self.record.body.payload() { Some(stub.segment) } else { None }
     }
 }
 
@@ -246,7 +261,7 @@ pub fn freeze(view: &mut View<'_>, number: u32, segment: &Segment, values: &[Upl
     Ok(frozen)
 }
 
-/// Notes that a shard needs segments no more, each with what was known of it when a walk through all keys began that met none of its values. A key never
+/// Notes that a shard needs segments no more, each with its row in a [`Census`] that met none of its values. A key never
 /// takes over the stub of another one: since then the segment can only have lost some, unless more was put into it, and that changes what is known of it.
 pub fn detach(view: &mut View<'_>, unneeded: &[(u32, Segment)]) -> Result<(), Failure> {
     for (number, seen) in unneeded {
@@ -341,7 +356,7 @@ pub fn name_origins(restored: &dyn Read, origin: &dyn Fn(u64) -> Option<String>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Facts, Overlay, command, testing::MapStore};
+    use crate::{Facts, Overlay, command, testing::MapStore, view::random::Stream};
 
     const HOUR_MS: u64 = 3_600_000;
 
@@ -362,11 +377,49 @@ mod tests {
     }
 
     #[test]
+    fn a_walk_passes_each_key_once_wherever_it_begins() {
+        let (mut store, long, mut rng) = (MapStore::default(), "v".repeat(2_000), Stream::new(1));
+        for number in 0..30 {
+            let set =
+                Call { keyspace: Keyspace { database: number % 3 * 5, is_one_slot: false }, ..call(&["SET", &number.to_string(), &long]) };
+            at(&mut store, 1, |view| set.evaluate(view));
+        }
+        let (mut firsts, mut orders) = (BTreeSet::new(), BTreeSet::new());
+        for keys_max in (1..=40).cycle().take(400) {
+            let (start, mut passed) = (random_start(SlotRange::ALL, &store.counts, || rng.next()), Vec::new());
+            let mut next = Some(start.clone());
+            while let Some(from) = next {
+                let (start, now_ms, number_min, sparse) = (start.clone(), 0, 0, Arc::default());
+                let search = Search { from, start, now_ms, unused_since_ms: u64::MAX, bytes_max: usize::MAX, keys_max, number_min, sparse };
+                let found = find(&store, &search).expect("a map is always readable");
+                passed.extend(found.old.into_iter().map(|old| old.meta_key));
+                next = found.next;
+            }
+            firsts.insert(passed[0].clone());
+            passed.sort();
+            orders.insert(passed);
+        }
+        assert_eq!(orders.iter().map(Vec::len).collect::<Vec<_>>(), [30]);
+        assert!(firsts.len() >= 18, "walks begin at only {} keys", firsts.len());
+    }
+
+    #[test]
+    fn a_census_that_nobody_wants_gives_no_count() {
+        let (mut store, (incarnation, shard, object, bytes, attached, detached, origin)) = (MapStore::default(), Default::default());
+        let segment = Segment { incarnation, shard, object, bytes, attached, detached, origin };
+        at(&mut store, 1, |view| call(&["SET", "key", "v"]).evaluate(view));
+        at(&mut store, 1, |view| view.put_segment(7, &segment)).0.expect("it is one short effect");
+        assert_eq!(Census::take(&store, || true).map(|census| census.unneeded()), Ok(vec![(7, segment)]));
+        assert_eq!(Census::take(&store, || false).map(|census| census.unneeded()), Err(ReadError::Long));
+    }
+
+    #[test]
     fn a_value_that_is_read_is_not_old() {
         let (mut store, long) = (MapStore::default(), "v".repeat(5_000));
         let old = |store: &MapStore, since_hour: u64| {
             let (from, now_ms, number_min) = (Bytes::new(), 99 * HOUR_MS, 0);
             let search = Search {
+                start: from.clone(),
                 from,
                 now_ms,
                 unused_since_ms: since_hour * HOUR_MS,

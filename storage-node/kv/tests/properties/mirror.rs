@@ -250,8 +250,8 @@ fn a_batch_asks_for_its_cold_values_together() {
         |source: &mut Table, bytes| (0..200).for_each(|nth| drop(source.ask(&format!("RPUSH list:{} {}", nth / 2, "x".repeat(bytes)))));
     append(&mut source, 3_000);
     catch_up(&mut source, &mut standby);
-    let (from, now_ms, number_min, sparse) = Default::default();
-    let search = Search { from, now_ms, unused_since_ms: u64::MAX, bytes_max: 1 << 20, keys_max: 1_000, number_min, sparse };
+    let (from, start, now_ms, number_min, sparse) = Default::default();
+    let search = Search { from, start, now_ms, unused_since_ms: u64::MAX, bytes_max: 1 << 20, keys_max: 1_000, number_min, sparse };
     let found = tiering::find(&standby.shards[0].1, &search).expect("a map is readable");
     let (incarnation, shard, object, bytes, attached, detached, origin) = Default::default();
     let segment = Segment { incarnation, shard, object, bytes, attached, detached, origin };

@@ -130,7 +130,8 @@ impl Archiver {
             FilesDone::CheckpointRead { shard, attempt, name, offset, bytes } => {
                 self.step_upload(cx, shard, attempt, CheckpointEvent::FileRead { name, offset, bytes });
             }
-            FilesDone::Packed { shard, attempt, result } => self.on_packed(shard, attempt, result),
+            FilesDone::Packed { attempt, result } => self.on_packed(attempt, result),
+            FilesDone::Counted { attempt, result } => self.on_counted(attempt, result, cx.env.now.monotonic_ms),
             FilesDone::Supplied { attempt, offset, result } => self.on_supplied(cx, attempt, offset, result),
             done => self.on_fetched_files(cx, done),
         }

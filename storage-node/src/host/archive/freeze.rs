@@ -1,24 +1,28 @@
 //! Tiering on the leader: walks through the keys of each shard move values that nobody used for long into the bucket.
 //!
 //! ```text
-//! schedule ─► a turn: short looks fill a batch ─► gather from old segments ─► upload ─► stubs, in short steps ─► back to the schedule
-//!                                                                                       │ the end of the shard:
-//!                                          unused segments are detached, old ones removed ◄┘
+//! a new leader ─► census ─► walk ─► census ─► a pause ─► walk ─► census …
+//!
+//! a turn of a walk:  short looks fill a batch ─► gather from old segments ─► upload ─► stubs, in short steps
+//! a census:          count one snapshot ─► unused segments are detached ─► old ones are removed
 //! ```
 //!
 //! - A walk runs in turns of one segment each, so that a long walk does not starve other shards ([`schedule`]). A few turns run at once.
 //! - Looks and steps of all walks share one budget of bytes a second ([`pacer`]).
 //! - When the store fails, the request is repeated, and later the batch. The walk keeps its position, and nothing else is harmed.
-//! - A walk ends with its leader's term. That may leave a segment that no shard knows, which a later walk removes.
-//! - Without tiering, walks go on to free the segments that exist.
+//! - A job ends with its leader's term, and the next leader's walk begins at a random place. That may leave a segment that no shard knows, which
+//!   a later census removes.
+//! - Only a [`census`] frees segments. A node counts one shard at a time, and rests in between unless its disk or an adoption cannot wait.
+//! - Without tiering, both jobs go on to free the segments that exist.
 //! - A value that was written meanwhile stays where it is.
 //! - A cluster that was restored from another path reads that path's segments, and copies what it needs into its own ("adopts" it).
 //!   The child of a split does the same with its parent's segments. Values that cannot be read stay where they are ([`unreadable`]).
 //!
-//! This file connects the walks to the archiver. The modules below it do no I/O.
+//! This file connects the jobs to the archiver. The modules below it do no I/O.
 
 mod census;
 mod gather;
+mod job;
 mod pacer;
 mod packed;
 mod removal;
@@ -44,29 +48,34 @@ use crate::{
     },
     limits,
 };
+use census::CensusJob;
 use gather::Reads;
+use job::{Action, Context, Job};
 use pacer::{Demand, Pacer};
 use packed::Sizes;
 use schedule::{Policy, Timetable, longest_overdue};
 use std::collections::{BTreeMap, BTreeSet};
 use strata_archive::{Answered, CallId};
 use strata_base::{FeatureLevel, ShardId};
-use strata_engine::tablet::Access;
+use strata_engine::tablet::{Access, TabletMoment};
+use strata_kv::upkeep::tiering::{self, Census};
 use strata_node_api::{Frozen, SplitWork};
 use unreadable::Unreadable;
-use walk::{Action, Context, Walk};
+use walk::Walk;
 
 /// The walks of a node through the shards that it leads.
 #[derive(Default)]
 pub(crate) struct Freezing {
     shards: BTreeMap<ShardId, LedShard>,
-    /// The walks that run now, oldest turn first.
+    /// The jobs that run now, oldest turn first.
     turns: Vec<Turn>,
     pacer: Pacer,
     /// Set by each tick and by each walk that yields. Many short walks therefore begin one a tick, and long ones follow each other at once.
     may_begin_turn: bool,
     /// The archiver's turn in which the walks last advanced.
     advanced_in: u64,
+    /// The end of the rest after the last count, in monotonic milliseconds.
+    rests_until_ms: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -82,8 +91,8 @@ struct LedShard {
     timetable: Timetable,
     /// Names the last step that was given to the shard.
     step_attempt: u64,
-    /// The unfinished walk, running or waiting for its next turn.
-    walk: Option<Walk>,
+    /// The unfinished job, running or waiting for its next turn.
+    job: Option<Job>,
     /// Segment numbers below this one are taken, even if their rows are not applied yet.
     number_min: u32,
     /// The size of the tablet and of the values in sparse segments, in bytes. It does not shrink during a walk, so that the pace holds.
@@ -97,7 +106,7 @@ struct LedShard {
     patience_ms: u64,
 }
 
-/// The results of the last complete walk.
+/// The results of the last census, and of the walk before it.
 #[derive(Default)]
 struct Outcome {
     frozen: Option<Frozen>,
@@ -109,7 +118,7 @@ struct Outcome {
 }
 
 impl Freezing {
-    /// Whether a walk has found that no readable cold value of a led shard lies under another path. The same walk has counted the unreadable
+    /// Whether a walk has found that no readable cold value of a led shard lies under another path. Its census has counted the unreadable
     /// ones in [`Frozen::elsewhere_bytes`], by which the operator goes on holding the source.
     pub(super) fn has_adopted(&self, shard: ShardId) -> bool {
         self.shards.get(&shard).is_some_and(|led| led.timetable.has_adopted())
@@ -121,12 +130,30 @@ impl Freezing {
         adopted.is_some_and(|(index, since_ms)| index <= replica.archived.index && since_ms + limits::INDEPENDENCE_MARGIN_MILLIS <= now_ms)
     }
 
-    fn walk_mut(&mut self, shard: ShardId) -> Option<&mut Walk> {
-        self.shards.get_mut(&shard)?.walk.as_mut()
+    /// The shard of a turn, unless that is over.
+    fn of_turn(&mut self, attempt: u64) -> Option<(&mut LedShard, &mut Pacer)> {
+        let turn = self.turns.iter().find(|turn| turn.attempt == attempt)?;
+        Some((self.shards.get_mut(&turn.shard)?, &mut self.pacer))
+    }
+
+    fn jobs(&self) -> impl Iterator<Item = &Job> {
+        self.turns.iter().filter_map(|turn| self.shards.get(&turn.shard)?.job.as_ref())
     }
 
     fn running(&self) -> impl Iterator<Item = &Walk> {
-        self.turns.iter().filter_map(|turn| self.shards.get(&turn.shard)?.walk.as_ref())
+        self.jobs().filter_map(|job| if let Job::Walk(walk) = job { Some(&**walk) } else { None })
+    }
+
+    /// The shard whose turn is next, if any is due.
+    fn next_shard(&self, policy: Policy, now_ms: u64) -> Option<ShardId> {
+        let is_counting = self.jobs().any(|job| matches!(job, Job::Census(census) if census.counting_since_ms().is_some()));
+        let has_rested = now_ms >= self.rests_until_ms || (policy.is_nearly_full && policy.cold_after_ms.is_some());
+        let is_ready = |led: &LedShard| match &led.job {
+            Some(Job::Census(census)) if census.is_waiting() => !is_counting && (has_rested || !led.timetable.has_adopted()),
+            _ => true,
+        };
+        let waiting = self.shards.iter().filter(|(shard, led)| self.turns.iter().all(|turn| turn.shard != **shard) && is_ready(led));
+        longest_overdue(waiting.map(|(shard, led)| (*shard, &led.timetable)), policy, now_ms)
     }
 
     pub(super) fn memory_bytes(&self) -> u64 {
@@ -138,7 +165,7 @@ impl Freezing {
         self.running().map(Walk::reads).fold(Reads::default(), Reads::plus)
     }
 
-    /// Ends a turn. The walk waits for its next one from `resume_ms` on.
+    /// Ends a turn. The job waits for its next one from `resume_ms` on.
     fn suspend(&mut self, shard: ShardId, resume_ms: u64) {
         self.turns.retain(|turn| turn.shard != shard);
         self.may_begin_turn = true;
@@ -147,27 +174,49 @@ impl Freezing {
         }
     }
 
-    fn finish(&mut self, shard: ShardId, now_ms: u64) {
+    fn finish(&mut self, shard: ShardId, policy: Policy, now_ms: u64) {
         self.turns.retain(|turn| turn.shard != shard);
         let Some(led) = self.shards.get_mut(&shard) else {
             return;
         };
-        let Some(walk) = led.walk.take() else { return };
-        led.timetable.finish(now_ms, walk.only_adopts(), walk.problem.is_some());
-        led.number_min = walk.number_min;
-        // This walk only had to find out that nothing is left to adopt, and has counted nothing.
-        if walk.only_adopts() && led.timetable.has_adopted() {
-            (led.last.problem, led.last.unreadable) = (None, Unreadable::default());
-            return;
+        match led.job.take() {
+            Some(Job::Walk(walk)) => led.end_walk(*walk, now_ms),
+            Some(Job::Census(census)) => led.end_census(*census, policy, now_ms),
+            None => {}
         }
-        // A source that does not answer may well have the values, and a backup should not be made without them.
-        let has_failed = !led.was_split && walk.census.unreadable.has_failed;
-        led.timetable.note_stall(walk.is_stalled, has_failed, now_ms);
-        if walk.has_pinned && !has_failed && led.timetable.has_waited(led.patience_ms, now_ms) {
-            led.timetable.set_adopted();
+        self.may_begin_turn |= led.job.is_some();
+    }
+}
+
+impl LedShard {
+    fn end_walk(&mut self, walk: Walk, now_ms: u64) {
+        self.number_min = walk.number_min;
+        // This walk only had to find out that nothing is left to adopt. Now the shard begins like any other.
+        if walk.walked.only_adopted && self.timetable.has_adopted() {
+            (self.last.problem, self.last.unreadable) = (None, Unreadable::default());
+            self.timetable.await_walk();
+            self.job = Some(Job::Census(Box::default()));
+        } else {
+            self.timetable.suspend(now_ms);
+            self.job = Some(Job::Census(Box::new(CensusJob::after(walk.walked))));
         }
-        let frozen = (!walk.only_removes()).then(|| walk.census.frozen(led.timetable.age_ms()));
-        led.last = Outcome { frozen, sparse: walk.census.sparse(), problem: walk.problem, unreadable: walk.census.unreadable };
+    }
+
+    fn end_census(&mut self, job: CensusJob, policy: Policy, now_ms: u64) {
+        let has_figures = job.census.attached().next().is_some() || (job.walked.is_some() && policy.cold_after_ms.is_some());
+        let frozen = has_figures.then(|| job.frozen(self.timetable.age_ms()));
+        self.timetable.await_walk();
+        if let Some(walked) = &job.walked {
+            self.timetable.finish(now_ms, walked.only_adopted, job.problem.is_some());
+            // A source that does not answer may well have the values, and a backup should not be made without them.
+            let has_failed = !self.was_split && walked.unreadable.has_failed;
+            self.timetable.note_stall(job.is_stalled, has_failed, now_ms);
+            if job.has_pinned && !has_failed && self.timetable.has_waited(self.patience_ms, now_ms) {
+                self.timetable.set_adopted();
+            }
+        }
+        self.last =
+            Outcome { frozen, sparse: job.census.sparse(), problem: job.problem, unreadable: job.walked.unwrap_or_default().unreadable };
     }
 }
 
@@ -193,7 +242,8 @@ impl Archiver {
                 term,
                 timetable,
                 step_attempt: 0,
-                walk: None,
+                // An adoption cannot wait for a census.
+                job: timetable.has_adopted().then(|| Job::Census(Box::default())),
                 number_min: 0,
                 workload_bytes: 0,
                 last: Outcome::default(),
@@ -242,9 +292,9 @@ impl Archiver {
         let freezing = &mut self.freezing;
         freezing.advanced_in = cx.env.turns;
         freezing.pacer.refill(cx.env.now.monotonic_ms);
-        freezing.turns.clone().into_iter().for_each(|turn| self.advance_walk(cx, turn));
+        freezing.turns.clone().into_iter().for_each(|turn| self.advance_job(cx, turn, policy));
         if let Some(turn) = self.begin_turn(cx, policy) {
-            self.advance_walk(cx, turn);
+            self.advance_job(cx, turn, policy);
         }
     }
 
@@ -255,45 +305,54 @@ impl Archiver {
         if freezing.turns.len() >= turns_max || !freezing.pacer.has_budget() || !std::mem::take(&mut freezing.may_begin_turn) {
             return None;
         }
-        let waiting = freezing.shards.iter().filter(|(shard, _)| freezing.turns.iter().all(|turn| turn.shard != **shard));
-        let shard = longest_overdue(waiting.map(|(shard, led)| (*shard, &led.timetable)), policy, now_ms)?;
-        let led = freezing.shards.get_mut(&shard)?;
-        let workload_bytes = cx.shards.status(shard)?.tablet()?.file_bytes() + led.last.sparse.1;
-        led.workload_bytes = if led.walk.is_some() { led.workload_bytes.max(workload_bytes) } else { workload_bytes };
-        let walk =
-            led.walk.get_or_insert_with(|| Walk::new(led.timetable.begin(policy, now_ms), led.last.sparse.0.clone(), led.number_min));
-        walk.begin_turn(now_ms);
+        let shard = freezing.next_shard(policy, now_ms)?;
+        let (led, replica) = (freezing.shards.get_mut(&shard)?, cx.shards.status(shard)?);
+        let workload_bytes = replica.tablet()?.file_bytes() + led.last.sparse.1;
+        led.workload_bytes = if led.job.is_some() { led.workload_bytes.max(workload_bytes) } else { workload_bytes };
+        if led.job.is_none() {
+            let start = tiering::random_start(replica.descriptor.as_ref()?.slots, &replica.applied.counts, || cx.env.rng.u64(..));
+            let walk = Walk::new(led.timetable.begin(policy, now_ms), start, led.last.sparse.0.clone(), led.number_min);
+            led.job = Some(Job::Walk(Box::new(walk)));
+        }
+        led.job.as_mut()?.begin_turn(now_ms);
         self.state.cold_ages_ms.insert(shard, led.timetable.age_ms());
         let turn = Turn { shard, attempt: self.next_attempt() };
         self.freezing.turns.push(turn);
         Some(turn)
     }
 
-    /// Does what a walk asks for, until it has to wait.
-    fn advance_walk<T>(&mut self, cx: &mut ArchiveContext<'_, T>, Turn { shard, attempt }: Turn) {
+    /// Does what a job asks for, until it has to wait.
+    fn advance_job<T>(&mut self, cx: &mut ArchiveContext<'_, T>, Turn { shard, attempt }: Turn, policy: Policy) {
         let now_ms = cx.env.now.monotonic_ms;
-        while let Some(action) = self.poll_walk(cx, shard) {
+        while let Some(action) = self.poll_job(cx, shard) {
             let freezing = &mut self.freezing;
             match action {
                 Action::Call(call) => self.call(cx, Requester::Freeze(attempt), call),
-                Action::Look(look) => return self.begin_look(cx, shard, attempt, look),
+                Action::Look(search) => match snapshot(cx, shard) {
+                    Ok(moment) => return cx.env.effects.push(Effect::Files(FilesWork::Pack { attempt, moment, search })),
+                    Err(reason) => self.on_packed(attempt, Err(reason)),
+                },
+                Action::Count(job) => match snapshot(cx, shard) {
+                    Ok(moment) => return cx.env.effects.push(Effect::Files(FilesWork::Census { attempt, moment, job })),
+                    Err(reason) => self.on_counted(attempt, Err(reason), now_ms),
+                },
                 Action::Propose(step) => return self.propose_step(cx, shard, step),
                 Action::Yield => return freezing.suspend(shard, now_ms),
                 Action::GiveUp => {
                     return freezing.suspend(shard, now_ms + limits::FREEZE_RESUME_MILLIS);
                 }
-                Action::Finish => return freezing.finish(shard, now_ms),
+                Action::Finish => return freezing.finish(shard, policy, now_ms),
             }
         }
     }
 
-    fn poll_walk<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) -> Option<Action> {
+    fn poll_job<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) -> Option<Action> {
         let unix_ms = cx.env.now_ms;
         let replica = cx.shards.status(shard)?;
         let (open, reads) = (self.open.as_ref()?, self.freezing.reads());
-        // The next tick forgets the walk of a term that has ended.
+        // The next tick forgets the job of a term that has ended.
         let led = self.freezing.shards.get_mut(&shard).filter(|led| serving_term(replica, &self.compared) == Some(led.term))?;
-        led.walk.as_mut()?.poll(&mut Context {
+        led.job.as_mut()?.poll(&mut Context {
             shard,
             incarnation: open.first.incarnation,
             place: &self.settings.place,
@@ -311,36 +370,33 @@ impl Archiver {
         })
     }
 
-    fn begin_look<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, attempt: u64, search: Box<Look>) {
-        let Some(tablet) = cx.shards.status(shard).and_then(ReplicaStatus::tablet) else {
-            return;
-        };
-        match tablet.moment(Access::Sequential) {
-            Ok(moment) => cx.env.effects.push(Effect::Files(FilesWork::Pack { shard, attempt, moment, search })),
-            Err(error) => self.on_packed(shard, attempt, Err(error.to_string())),
-        }
-    }
-
     /// A look has ended.
-    pub(super) fn on_packed(&mut self, shard: ShardId, attempt: u64, result: Result<Packed, String>) {
-        let freezing = &mut self.freezing;
-        let is_current = freezing.turns.iter().any(|turn| turn.attempt == attempt);
-        let Some(LedShard { walk: Some(walk), timetable, .. }) = freezing.shards.get_mut(&shard).filter(|_| is_current) else {
-            return;
-        };
-        walk.on_packed(result, &mut freezing.pacer);
-        if walk.has_nothing_to_adopt() {
-            timetable.set_adopted();
+    pub(super) fn on_packed(&mut self, attempt: u64, result: Result<Packed, String>) {
+        if let Some((LedShard { job: Some(Job::Walk(walk)), timetable, .. }, pacer)) = self.freezing.of_turn(attempt) {
+            walk.on_packed(result, pacer);
+            if walk.has_nothing_to_adopt() {
+                timetable.set_adopted();
+            }
         }
     }
 
-    /// The store answered a request of a walk.
+    /// The count of a census has ended.
+    pub(super) fn on_counted(&mut self, attempt: u64, result: Result<Census, String>, now_ms: u64) {
+        if let Some((LedShard { job: Some(Job::Census(census)), .. }, _)) = self.freezing.of_turn(attempt)
+            && let Some(since_ms) = census.counting_since_ms()
+        {
+            census.on_counted(result, now_ms);
+            self.freezing.rests_until_ms = now_ms + (now_ms - since_ms) * limits::CENSUS_REST_FACTOR;
+        }
+    }
+
+    /// The store answered a request of a job.
     pub(super) fn on_segment<T>(&mut self, cx: &mut ArchiveContext<'_, T>, attempt: u64, id: CallId, answered: Answered) {
-        let Some(shard) = self.freezing.turns.iter().find(|turn| turn.attempt == attempt).map(|turn| turn.shard) else {
-            return;
-        };
-        if let Some(walk) = self.freezing.walk_mut(shard) {
-            walk.on_answered(id, answered, &self.settings.layout, cx.env.now.monotonic_ms);
+        let now_ms = cx.env.now.monotonic_ms;
+        match self.freezing.of_turn(attempt).and_then(|(led, _)| led.job.as_mut()) {
+            Some(Job::Walk(walk)) => walk.on_answered(id, answered, now_ms),
+            Some(Job::Census(census)) => census.on_answered(answered, &self.settings.layout, now_ms),
+            None => {}
         }
     }
 
@@ -355,8 +411,10 @@ impl Archiver {
     /// A step is applied.
     pub(super) fn on_stepped(&mut self, shard: ShardId, attempt: u64, kept: Kept) {
         let led = self.freezing.shards.get_mut(&shard).filter(|led| led.step_attempt == attempt);
-        if let Some(walk) = led.and_then(|led| led.walk.as_mut()) {
-            walk.on_stepped(kept, &mut self.freezing.pacer);
+        match led.and_then(|led| led.job.as_mut()) {
+            Some(Job::Walk(walk)) => walk.on_stepped(kept, &mut self.freezing.pacer),
+            Some(Job::Census(census)) => census.on_stepped(&mut self.freezing.pacer),
+            None => {}
         }
     }
 
@@ -364,7 +422,7 @@ impl Archiver {
     pub(crate) fn freezing_problem<T>(&self, cx: &ArchiveView<'_, T>) -> Option<&str> {
         let is_led = |shard: &ShardId| cx.shards.status(*shard).is_some_and(|replica| serving_term(replica, &self.compared).is_some());
         let mut shards = self.freezing.shards.iter().filter(|(shard, _)| is_led(shard));
-        shards.find_map(|(_, led)| led.walk.as_ref().and_then(|walk| walk.failure.as_deref()).or(led.last.problem.as_deref()))
+        shards.find_map(|(_, led)| led.job.as_ref().and_then(Job::failure).or(led.last.problem.as_deref()))
     }
 
     /// Names cold values that a walk could not read, of the first led shard that has any.
@@ -372,15 +430,20 @@ impl Archiver {
         self.freezing.shards.iter().find_map(|(shard, led)| {
             let id = cx.shards.status(*shard).filter(|replica| replica.is_serving())?.descriptor.as_ref()?.table;
             let table = cx.node.routes.catalog().table(id).map_or("default", |table| table.name.as_str());
-            led.last.unreadable.problem(table, *shard).or_else(|| led.walk.as_ref()?.census.unreadable.problem(table, *shard))
+            led.last.unreadable.problem(table, *shard).or_else(|| led.job.as_ref()?.unreadable()?.problem(table, *shard))
         })
     }
 
-    /// What of a led shard lay in the bucket when it was last looked through.
+    /// What of a led shard lay in the bucket at its last census.
     pub(super) fn report_frozen(&self, replica: &ReplicaStatus) -> Option<Frozen> {
         let frozen = self.freezing.shards.get(&replica.shard)?.last.frozen;
         frozen.filter(|_| replica.is_serving())
     }
+}
+
+fn snapshot<T>(cx: &ArchiveContext<'_, T>, shard: ShardId) -> Result<Box<dyn TabletMoment>, String> {
+    let tablet = cx.shards.status(shard).and_then(ReplicaStatus::tablet).ok_or("the tablet is closed")?;
+    tablet.moment(Access::Sequential).map_err(|error| error.to_string())
 }
 
 /// In which term a replica may move values into the bucket, if it may.

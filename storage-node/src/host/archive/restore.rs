@@ -356,6 +356,7 @@ impl Archiver {
             }),
             FilesDone::Checkpointed { .. }
             | FilesDone::CheckpointRead { .. }
+            | FilesDone::Counted { .. }
             | FilesDone::CountedForeign { .. }
             | FilesDone::Digested { .. }
             | FilesDone::Packed { .. }

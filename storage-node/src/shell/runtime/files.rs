@@ -16,7 +16,7 @@ use super::{rate_limit::Pace, threads::HostHandle};
 use crate::{
     bridge::segment_rows,
     descriptor::{APPLIED_KEY, Applied},
-    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, required_files, supply_file},
+    host::{Event, FIRST_GENERATION, FilesDone, FilesWork, count_foreign, digest, pack, required_files, supply_file, take_census},
     shell::peer::snapshot::is_plain_name,
 };
 use bytes::Bytes;
@@ -121,9 +121,14 @@ impl FilesWorker {
                 let _ = fs::remove_dir_all(self.data_dir.join(RESTORE));
                 return None;
             }
-            FilesWork::Pack { shard, attempt, moment, search } => {
+            FilesWork::Pack { attempt, moment, search } => {
                 let host = self.host.clone();
-                pack(shard, attempt, (moment, search), move |done| host.give(Event::Files(Box::new(done))));
+                pack(attempt, (moment, search), move |done| host.give(Event::Files(Box::new(done))));
+                return None;
+            }
+            FilesWork::Census { attempt, moment, job } => {
+                let host = self.host.clone();
+                take_census(attempt, moment, job, move |done| host.give(Event::Files(Box::new(done))));
                 return None;
             }
             FilesWork::CountForeign { shard, slots, index, moment } => {

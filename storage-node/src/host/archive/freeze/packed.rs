@@ -14,7 +14,7 @@ use strata_kv::{
         cold::Segment,
         record::{Record, Stub},
     },
-    upkeep::tiering::{self, Live, Search, Uploaded},
+    upkeep::tiering::{self, Search, Uploaded},
 };
 
 /// The sizes of a walk's pieces of work.
@@ -66,10 +66,8 @@ pub struct Packed {
     pub(super) sparse: Vec<Uploaded>,
     /// The size of both kinds of values.
     pub(super) bytes: usize,
-    /// The first key that was not passed; none at the end of the shard.
+    /// The first key that was not passed; none at the end of the walk.
     pub(super) next: Option<Bytes>,
-    /// The cold values that were passed, by segment.
-    pub(super) live: BTreeMap<u32, Live>,
     pub(super) unreadable: Unreadable,
     pub(super) last_look: Looked,
 }
@@ -107,7 +105,6 @@ pub fn pack(moment: &dyn TabletRead, look: Look) -> Result<Packed, String> {
     }
     batch.bytes += found.sparse.iter().map(|value| value.stub.bytes as usize).sum::<usize>();
     batch.sparse.extend(found.sparse);
-    found.live.into_iter().for_each(|(number, live)| *batch.live.entry(number).or_default() += live);
     let cost_bytes = found.bytes as u64 + (found.keys + found.segments.len()) as u64 * limits::FREEZE_KEY_COST_BYTES;
     Ok(Packed { next: found.next, last_look: Looked { segments: found.segments, number: found.number, cost_bytes }, ..batch })
 }

@@ -1,9 +1,9 @@
-//! The end of a walk: segments that no restorable moment needs leave the bucket, and so do uploads that never got a row.
+//! The end of a census: segments that no restorable moment needs leave the bucket, and so do uploads that never got a row.
 
 use super::{
+    job::Context,
     unreadable::{pin_of, pinned_by},
     upload::describe,
-    walk::Context,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use strata_archive::{
@@ -17,7 +17,7 @@ use strata_base::{
 };
 use strata_kv::format::cold::Segment;
 
-/// The rows that a shard had when the walk began.
+/// The rows that the census has read.
 type Rows = BTreeMap<u32, Segment>;
 
 pub(super) struct Removal {
@@ -79,7 +79,7 @@ impl Removal {
         None
     }
 
-    /// After a failure the rest is left to the next walk: what is garbage today is garbage then.
+    /// After a failure the rest is left to the next census: what is garbage today is garbage then.
     pub(super) fn on_answered(&mut self, answered: Answered, rows: &Rows, layout: &Layout) -> Result<(), String> {
         self.is_asked = false;
         match answered {

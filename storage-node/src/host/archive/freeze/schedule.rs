@@ -28,7 +28,7 @@ pub(super) struct Timetable {
     age_ms: u64,
     /// When the next walk for a parent's values is due; none once there are no such values.
     adopt_ms: Option<u64>,
-    /// When the unfinished walk is due for its next turn.
+    /// When the unfinished job is due for its next turn.
     resume_ms: Option<u64>,
     /// Since when all walks were stalled for the same reason, and whether that is a failing store.
     stalled: Option<(u64, bool)>,
@@ -91,6 +91,11 @@ impl Timetable {
 
     pub(super) fn suspend(&mut self, resume_ms: u64) {
         self.resume_ms = Some(resume_ms);
+    }
+
+    /// The shard is due whenever its next walk is.
+    pub(super) fn await_walk(&mut self) {
+        self.resume_ms = None;
     }
 
     pub(super) fn finish(&mut self, now_ms: u64, only_adopted: bool, has_problem: bool) {

@@ -1,5 +1,6 @@
 //! Walks of a whole host: their order, their pace, and their requests.
 
+mod census;
 mod damage;
 mod node;
 mod splits;
@@ -59,7 +60,8 @@ fn a_walk_keeps_its_position_when_the_store_fails() {
         });
         node.run_until("the failure is reported", |node| node.problem().is_some());
         node.run_until("the walk ends", |node| node.frozen(1).is_some());
-        assert_eq!((node.walks_begun(), node.uploads().len()), (1, 3), "after {failures} failures");
+        let refilled = failures as usize / 4 * 128;
+        assert_eq!((node.keys_passed(), node.uploads().len()), (LONG_WALK as usize + refilled, 3), "after {failures} failures");
         assert!(has_frozen(&node, 1, LONG_WALK), "each value is counted once: {:?}", node.frozen(1));
         assert_eq!((node.values_in_own_segments(1), node.problem()), (LONG_WALK as usize, None));
     }
@@ -71,7 +73,7 @@ fn values_move_slowly_unless_the_disk_is_nearly_full() {
         let mut node = Node::new(1, Some(800));
         set_free_percent(&mut node, free_percent);
         node.fill(1, LONG_WALK, 64 * KIB);
-        node.run_until("the walk begins", |node| node.walks_begun() > 0);
+        node.run_until("the walk begins", |node| node.keys_passed() > 0);
         let first_tick = node.ticks;
         node.run_until("all is tiered", |node| has_frozen(node, 1, LONG_WALK));
         20 * MIB * 1_000 / ((node.ticks - first_tick) * TICK_MILLIS)

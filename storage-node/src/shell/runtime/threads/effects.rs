@@ -64,8 +64,10 @@ impl Performer {
                     objects.call(call, move |answered| inboxes.reply(Event::Answered { id, answered }));
                 }
             }
-            // A look only passes through, and must not wait for a checkpoint of terabytes.
-            Effect::Files(work @ (FilesWork::Supply { .. } | FilesWork::Pack { .. })) => send(&self.backfill, work)?,
+            // A look or a count only passes through, and must not wait for a checkpoint of terabytes.
+            Effect::Files(work @ (FilesWork::Supply { .. } | FilesWork::Pack { .. } | FilesWork::Census { .. })) => {
+                send(&self.backfill, work)?
+            }
             Effect::Files(work @ FilesWork::Checkpoint { .. }) => send(&self.checksums, work)?,
             Effect::Files(work) => send(&self.files, work)?,
             Effect::Log(event) => {

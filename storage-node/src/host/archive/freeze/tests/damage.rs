@@ -2,19 +2,18 @@
 
 use super::{
     super::{
+        census::CensusJob,
         gather::Reads,
+        job::{Action, Context},
         pacer::Pacer,
-        packed::{Looked, Packed, Sizes},
-        schedule::NEVER_OLD,
+        packed::Sizes,
         unreadable::pin_of,
-        walk::{Action, Context, Walk},
+        walk::Walked,
     },
     KIB,
     node::{Node, TICK_MILLIS, layout, place, ranged_bytes},
 };
-use crate::host::shard::Kept;
 use bytes::Bytes;
-use std::collections::BTreeSet;
 use strata_archive::{
     format::layout::{Layout, Name, ObjectId},
     limits::PART_BYTES,
@@ -27,7 +26,7 @@ use strata_kv::{
         cold::Segment,
         record::{describe_key, meta_key},
     },
-    upkeep::tiering::Live,
+    upkeep::tiering::{Census, Live},
 };
 
 const PATIENCE_MILLIS: u64 = 20_000;
@@ -96,14 +95,16 @@ fn row(detached: Hlc) -> Segment {
     Segment { incarnation: 1, shard: PARENT.0, object: 7, bytes: 9, attached: Hlc::from_millis(1), detached, origin: String::new() }
 }
 
-/// Walks through a shard that knows three segments of the parent. It has given up all, or needs an unreadable value of the first.
-fn walk(bucket: &MemoryObjects, shard: ShardId, needs_first: bool, has_pins: bool, fails: fn(&Request) -> bool) -> Walk {
-    let (mut walk, mut pacer, mut rng) = (Walk::new(Some(NEVER_OLD), BTreeSet::new(), 0), Pacer::default(), fastrand::Rng::with_seed(1));
+/// Takes the census of a shard that knows three segments of the parent. It has given up all, or needs an unreadable value of the first.
+fn census(bucket: &MemoryObjects, shard: ShardId, needs_first: bool, has_pins: bool, fails: fn(&Request) -> bool) -> CensusJob {
+    let mut walked = Walked::default();
+    walked.unreadable.add(0, &meta_key(b"key"), "it is missing");
+    let (mut job, mut pacer, mut rng) = (CensusJob::after(walked), Pacer::default(), fastrand::Rng::with_seed(1));
     pacer.set_rate(1 << 30);
     for now_ms in (1..100).map(|second| second * 1_000) {
         pacer.refill(now_ms);
-        walk.begin_turn(now_ms);
-        let action = walk.poll(&mut Context {
+        job.begin_turn(now_ms);
+        let action = job.poll(&Context {
             shard,
             incarnation: IncarnationId(1),
             place: &place(),
@@ -120,24 +121,21 @@ fn walk(bucket: &MemoryObjects, shard: ShardId, needs_first: bool, has_pins: boo
             rng: &mut rng,
         });
         match action {
-            Some(Action::Look(_)) => {
+            Some(Action::Count(_)) => {
                 let rows = (0..3).map(|number| (number, row(if needs_first && number == 0 { Hlc::ZERO } else { Hlc::from_millis(2) })));
-                let mut batch = Packed { last_look: Looked { segments: rows.collect(), number: 3, cost_bytes: 0 }, ..Packed::default() };
-                batch.live.insert(0, Live { keys: 1, bytes: 1 });
-                batch.unreadable.add(0, &meta_key(b"key"), "it is missing");
-                walk.on_packed(Ok(batch), &mut pacer);
+                job.on_counted(Ok(Census { segments: rows.collect(), live: [(0, Live { keys: 1, bytes: 1 })].into() }), now_ms);
             }
             Some(Action::Call(call)) => {
                 let away = ObjectError::new(ErrorClass::Unreachable, "the store is away");
                 let answered = if fails(&call.request) { Err(away) } else { bucket.answer(0, call.request).result };
-                walk.on_answered(call.id, answered, &layout(), now_ms);
+                job.on_answered(answered, &layout(), now_ms);
             }
-            Some(Action::Propose(_)) => walk.on_stepped(Kept::Done, &mut pacer),
-            Some(Action::Finish) => return walk,
-            Some(Action::Yield | Action::GiveUp) | None => {}
+            Some(Action::Propose(_)) => job.on_stepped(&mut pacer),
+            Some(Action::Finish) => return job,
+            Some(Action::Look(_) | Action::Yield | Action::GiveUp) | None => {}
         }
     }
-    panic!("the walk does not end");
+    panic!("the census does not end");
 }
 
 #[test]
@@ -146,17 +144,17 @@ fn a_parent_frees_all_segments_but_the_one_that_its_child_has_pinned() {
     let keys = [0, 1, 2].map(|number| layout().key(Name::Segment(IncarnationId(1), PARENT, number, ObjectId(7))));
     keys.iter().for_each(|key| bucket.tamper(key, |_| Some(Bytes::from("segment"))));
     let present = || keys.each_ref().map(|key| bucket.peek(key).is_some());
-    assert!(!walk(&bucket, CHILD, true, false, |_| false).has_pinned, "an older build would ignore the pin");
-    assert!(!walk(&bucket, CHILD, true, true, |request| matches!(request, Request::Put { .. })).has_pinned);
-    assert!(walk(&bucket, CHILD, true, true, |_| false).has_pinned);
-    walk(&bucket, PARENT, false, true, |request| matches!(request, Request::List { .. }));
+    assert!(!census(&bucket, CHILD, true, false, |_| false).has_pinned, "an older build would ignore the pin");
+    assert!(!census(&bucket, CHILD, true, true, |request| matches!(request, Request::Put { .. })).has_pinned);
+    assert!(census(&bucket, CHILD, true, true, |_| false).has_pinned);
+    census(&bucket, PARENT, false, true, |request| matches!(request, Request::List { .. }));
     assert_eq!(present(), [true; 3]);
     for _ in 0..2 {
-        walk(&bucket, PARENT, false, true, |_| false);
+        census(&bucket, PARENT, false, true, |_| false);
         assert_eq!(present(), [true, false, false]);
     }
-    walk(&bucket, CHILD, false, true, |_| false);
-    walk(&bucket, PARENT, false, true, |_| false);
+    census(&bucket, CHILD, false, true, |_| false);
+    census(&bucket, PARENT, false, true, |_| false);
     assert!(bucket.keys().is_empty(), "pin and segment go once the child needs them no more");
 }
 

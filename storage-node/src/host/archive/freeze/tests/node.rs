@@ -9,6 +9,7 @@ use crate::{
         archive::object_calls::Requester,
         count_foreign, pack,
         shard::{ReplicaStatus, request_of},
+        take_census,
         testing::{add_bucket, host_with_voters},
     },
 };
@@ -66,8 +67,14 @@ pub(super) struct Node {
     pub(super) entry_bytes_max: usize,
     /// The most that the archiver has had in the account.
     pub(super) reserved_bytes_max: u64,
-    /// How often the keys of a shard were read from the first one on.
-    starts: Arc<AtomicUsize>,
+    /// The keys that looks have passed.
+    passed: Arc<AtomicUsize>,
+    /// How long a count takes.
+    pub(super) count_ticks: u64,
+    /// The tick at which each count began.
+    pub(super) counts: Vec<u64>,
+    /// The results of counts, each with the tick at which it arrives.
+    counted: Vec<(u64, Event<()>)>,
     pub(super) bucket: MemoryObjects,
     asked: Vec<Call>,
 }
@@ -139,7 +146,10 @@ impl Node {
             reads_at_once: (0, 0),
             entry_bytes_max: 0,
             reserved_bytes_max: 0,
-            starts: Arc::default(),
+            passed: Arc::default(),
+            count_ticks: 0,
+            counts: Vec::new(),
+            counted: Vec::new(),
             bucket: bucket_of(first, life),
             asked: Vec::new(),
         };
@@ -181,9 +191,9 @@ impl Node {
 
     /// Everything that a shard has: its hot values as `old`, and its cold ones as `sparse`.
     pub(super) fn contents(&self, shard: u64) -> Found {
-        let (from, sparse) = (Bytes::new(), Arc::new((0..10_000).collect()));
+        let (from, start, sparse) = (Bytes::new(), Bytes::new(), Arc::new((0..10_000).collect()));
         let (bytes_max, keys_max) = (usize::MAX, usize::MAX);
-        let search = Search { from, now_ms: 0, unused_since_ms: u64::MAX, bytes_max, keys_max, number_min: 0, sparse };
+        let search = Search { from, start, now_ms: 0, unused_since_ms: u64::MAX, bytes_max, keys_max, number_min: 0, sparse };
         tiering::find(&TabletReader(self.tablet(shard)), &search).expect("memory can be read")
     }
 
@@ -220,7 +230,7 @@ impl Node {
         sparse.iter().filter(is_readable).count()
     }
 
-    /// What the last complete walk through a shard reported.
+    /// What the last census of a shard reported.
     pub(super) fn frozen(&self, shard: u64) -> Option<Frozen> {
         self.host.archiver().0.report_frozen(self.status(shard))
     }
@@ -235,8 +245,17 @@ impl Node {
         stored.map(shard_of).collect()
     }
 
-    pub(super) fn walks_begun(&self) -> usize {
-        self.starts.load(Ordering::Relaxed)
+    pub(super) fn keys_passed(&self) -> usize {
+        self.passed.load(Ordering::Relaxed)
+    }
+
+    /// Forgets all jobs and their results, as a new leader does.
+    pub(super) fn change_leaders(&mut self) {
+        self.host.archiver_mut().0.freezing.shards.clear();
+    }
+
+    pub(super) fn pass_ticks(&mut self, ticks: u64) {
+        (0..ticks).for_each(|_| self.tick());
     }
 
     /// Ticks until something holds, for ten simulated minutes at most.
@@ -257,6 +276,7 @@ impl Node {
         let lengths: Vec<u64> = asked.iter().filter_map(|call| ranged_bytes(&call.request)).collect();
         self.reads_at_once = (self.reads_at_once.0.max(lengths.len()), self.reads_at_once.1.max(lengths.iter().sum()));
         let mut events = vec![Event::Tick];
+        events.extend(self.counted.extract_if(.., |(tick, _)| *tick <= self.ticks).map(|(_, event)| event));
         for Call { id, request, .. } in asked {
             let answered = match (self.fails)(&request) {
                 true => Err(ObjectError::new(ErrorClass::Unreachable, "the store is away")),
@@ -272,7 +292,7 @@ impl Node {
         self.host.archiver().0.calls.machine_of(id)
     }
 
-    /// Runs turns until nothing follows. Disks and threads take no time.
+    /// Runs turns until nothing follows. Disks and threads take no time, except for counts.
     pub(super) fn settle(&mut self, mut events: Vec<Event<()>>) {
         let monotonic_ms = self.ticks * TICK_MILLIS;
         while !events.is_empty() {
@@ -289,11 +309,18 @@ impl Node {
                     }
                     Effect::Prefetch(job) if self.has_workers => events.push(Event::Prefetched(Box::new(job.perform(|| monotonic_ms)))),
                     Effect::Make(making) => events.push(Event::Made(Box::new(making.perform(&MemoryTabletStore::default())))),
-                    Effect::Files(FilesWork::Pack { shard, attempt, moment, search }) => {
+                    Effect::Files(FilesWork::Pack { attempt, moment, search }) => {
                         let (sender, receiver) = sync_channel(1);
-                        let moment: Box<dyn TabletMoment> = Box::new(CountingMoment(moment, self.starts.clone()));
-                        pack(shard, attempt, (moment, search), move |done| drop(sender.send(done)));
+                        let moment: Box<dyn TabletMoment> = Box::new(CountingMoment(moment, self.passed.clone()));
+                        pack(attempt, (moment, search), move |done| drop(sender.send(done)));
                         events.push(Event::Files(Box::new(receiver.recv().expect("memory is read at once"))));
+                    }
+                    Effect::Files(FilesWork::Census { attempt, moment, job }) => {
+                        let (sender, receiver) = sync_channel(1);
+                        take_census(attempt, moment, job, move |done| drop(sender.send(done)));
+                        let event = Event::Files(Box::new(receiver.recv().expect("memory is read at once")));
+                        self.counts.push(self.ticks);
+                        if self.count_ticks == 0 { events.push(event) } else { self.counted.push((self.ticks + self.count_ticks, event)) }
                     }
                     Effect::Files(FilesWork::CountForeign { shard, slots, index, moment }) if self.has_workers => {
                         let (sender, receiver) = sync_channel(1);
@@ -317,15 +344,15 @@ pub(super) fn ranged_bytes(request: &Request) -> Option<u64> {
     if let Request::Get { range: Range::From { length, .. }, .. } = request { Some(*length) } else { None }
 }
 
-/// Counts the scans that begin at the first key of a shard and go beyond it.
+/// Counts the keys of clients that scans pass.
 struct CountingMoment(Box<dyn TabletMoment>, Arc<AtomicUsize>);
 
 struct CountingRead<'a>(&'a dyn TabletRead, Arc<AtomicUsize>);
 
 impl TabletMoment for CountingMoment {
     fn read(self: Box<Self>, reader: MomentReader) {
-        let CountingMoment(moment, starts) = *self;
-        moment.read(Box::new(move |read| reader(&CountingRead(read, starts))));
+        let CountingMoment(moment, passed) = *self;
+        moment.read(Box::new(move |read| reader(&CountingRead(read, passed))));
     }
 }
 
@@ -335,15 +362,11 @@ impl TabletRead for CountingRead<'_> {
     }
 
     fn scan(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
-        let mut visited = 0;
         self.0.scan(family, from, to, &mut |key, value| {
-            visited += 1;
-            visit(key, value)
-        })?;
-        if family == TabletFamily::Meta && from.len() <= 1 && visited > 1 {
-            self.1.fetch_add(1, Ordering::Relaxed);
-        }
-        Ok(())
+            let flow = visit(key, value);
+            self.1.fetch_add((family == TabletFamily::Meta && key[0] == 0 && flow.is_continue()).into(), Ordering::Relaxed);
+            flow
+        })
     }
 
     fn scan_back(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
