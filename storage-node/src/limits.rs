@@ -538,6 +538,21 @@ pub const USES_BYTES_MAX: usize = 256 << 10;
 /// Values that one shard brings home at the same time, since commands need them.
 pub const THAWS_MAX: usize = 64;
 
+/// The values for later commands of pipelines are asked for only while a shard has fewer thaws than this, so other clients find room.
+pub const THAWS_AHEAD_AT_ONCE: usize = THAWS_MAX / 4 * 3;
+
+/// Maximum number of such values that wait in a shard. A further one is fetched when its command is repeated.
+pub const THAWS_AHEAD_MAX: usize = PIPELINE_MAX;
+
+/// Likewise for a value with a longer key than this, in bytes. That bounds the memory of those that wait.
+pub const THAW_AHEAD_KEY_BYTES_MAX: usize = 1 << 10;
+
+/// Maximum number of prefetches for finding those values: one for the records of a command's keys, and one for all else that it reads.
+pub const THAW_AHEAD_PREFETCHES_MAX: u8 = 2;
+
+/// Maximum number of requests for thaws that a node has under way, beside [`OBJECT_REQUESTS_MAX`].
+pub const THAW_REQUESTS_MAX: usize = 64;
+
 /// While more than this is proposed in a shard, in bytes, no value comes home: an append with many of them would keep all shards waiting.
 pub const THAWED_BYTES_AT_ONCE: usize = 4 << 20;
 
@@ -545,7 +560,7 @@ pub const THAWED_BYTES_AT_ONCE: usize = 4 << 20;
 pub const FROZEN_READ_BYTES_MAX: u64 = 64 << 20;
 
 /// How many values are fetched at once for one command: others want theirs, too.
-pub const FROZEN_READS_AT_ONCE: usize = 8;
+pub const FROZEN_READS_AT_ONCE: usize = OBJECT_REQUESTS_MAX / 2;
 
 /// How long a read waits for the bucket, in milliseconds; then it is refused.
 pub const FROZEN_READ_MILLIS_MAX: u64 = 4_500;
@@ -691,7 +706,7 @@ pub const BACKFILL_RETRY_MILLIS_MAX: u64 = 60_000;
 /// own, in bytes; this one keeps them together from taking every socket and every thread that waits.
 pub const OBJECT_REQUESTS_MAX: usize = 64;
 
-/// How many of them are kept for the log archive, the claim and cluster documents, so that thaws and restores cannot delay those.
+/// How many of them are kept for the log archive, the claim and cluster documents, so that checkpoints and restores cannot delay those.
 pub const OBJECT_REQUESTS_RESERVED: usize = 8;
 
 /// How long a small request to an object store may take before it is repeated beside itself, in milliseconds.

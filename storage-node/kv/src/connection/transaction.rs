@@ -300,6 +300,17 @@ pub(crate) fn watched(call: &Call) -> impl Iterator<Item = (u8, &Bytes, u64)> {
     pairs.filter_map(|[key, watched]| split_number(watched).map(|(database, watched)| (database, key, watched)))
 }
 
+/// The well-formed calls of a transaction, each in its database. Any other call is its own only one.
+pub(crate) fn calls_of(call: &Call) -> impl Iterator<Item = Call> {
+    let is_transaction = call.spec.keys.further == Further::InCalls;
+    let ranges = is_transaction.then(|| parts(&call.arguments)).flatten().unwrap_or_default().calls;
+    let parsed = ranges.into_iter().filter_map(|(database, range)| {
+        let part = parse_part(call.arguments[range].to_vec()).ok()?;
+        Some(Call { keyspace: Keyspace { database, ..part.keyspace }, ..part })
+    });
+    parsed.chain((!is_transaction).then(|| call.clone()))
+}
+
 /// The positions of all keys of a transaction among its arguments.
 pub(crate) fn key_positions(arguments: &[Bytes]) -> Vec<usize> {
     let Some(Parts { watched, calls }) = parts(arguments) else { return Vec::new() };

@@ -14,12 +14,13 @@
 //! - A frame is named by exactly one record, that of the key which it was made for: RENAME and COPY bring a payload home.
 
 mod census;
+mod wanted;
 
 pub use census::{Census, Live};
+pub use wanted::{needed_by, wanted_by};
 
 use crate::{
     AllCounts, Effect, Failure, Family, Read, ReadError, View, Visitor,
-    command::Call,
     format::{
         cold::{FRAME_BYTES_MAX, Frame, MINUTE_MILLIS, Segment, VERSION, Wanted, minute_of, put_part, split_origin, used_ms},
         record::{self, Body, Head, Keyspace, Payload, Prefix, Record, Stub},
@@ -320,17 +321,6 @@ fn frozen_record(view: &mut View<'_>, wanted: &Wanted) -> Result<Option<Record>,
     Ok(record.filter(|record| record.body.payload() == Some(Payload::Frozen(wanted.stub))))
 }
 
-/// The payloads of a call's keys that lie in the bucket, so that they are fetched together.
-pub fn wanted_by(call: &Call, view: &mut View<'_>) -> Result<Vec<Wanted>, Failure> {
-    let mut wanted: Vec<Wanted> = Vec::new();
-    for position in call.key_positions() {
-        if let Some(payload) = view.wanted(&call.arguments[position])?.filter(|payload| !wanted.contains(payload)) {
-            wanted.push(payload);
-        }
-    }
-    Ok(wanted)
-}
-
 /// What makes the segments of a restored shard findable from an archive elsewhere: those that lie in the archive that it was restored from are named with that
 /// place, `bucket/path`, as `origin` knows it of the incarnation that wrote them.
 pub fn name_origins(restored: &dyn Read, origin: &dyn Fn(u64) -> Option<String>) -> Result<Vec<Effect>, ReadError> {
@@ -356,7 +346,12 @@ pub fn name_origins(restored: &dyn Read, origin: &dyn Fn(u64) -> Option<String>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Facts, Overlay, command, testing::MapStore, view::random::Stream};
+    use crate::{
+        Facts, Overlay,
+        command::{self, Call},
+        testing::MapStore,
+        view::random::Stream,
+    };
 
     const HOUR_MS: u64 = 3_600_000;
 

@@ -40,11 +40,12 @@ impl View<'_> {
     }
 
     /// What a key needs from the bucket, where that was not fetched yet.
-    pub(crate) fn wanted(&mut self, key: &[u8]) -> Result<Option<Wanted>, Failure> {
-        let Some(Payload::Frozen(stub)) = self.load(key)?.and_then(|record| record.body.payload()) else { return Ok(None) };
+    pub(crate) fn wanted(&mut self, key: &[u8]) -> Result<Option<Wanted>, ReadError> {
+        let record = self.load_stored(key)?.filter(|record| self.is_visible(record));
+        let Some(Payload::Frozen(stub)) = record.and_then(|record| record.body.payload()) else { return Ok(None) };
         match self.frame(&self.locate(key), stub) {
             Err(ReadError::Frozen(mut wanted)) => Ok(wanted.pop()),
-            found => found.map(|_| None).map_err(Failure::Read),
+            found => found.map(|_| None),
         }
     }
 

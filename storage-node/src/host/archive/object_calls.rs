@@ -26,6 +26,8 @@ pub(crate) struct ObjectCalls {
     next: u64,
     /// Requests that wait for a permit, or for the check after a freeze, oldest first.
     waiting: VecDeque<(Requester, Call)>,
+    /// The same for thaws. Clients wait for these, so they have permits of their own.
+    waiting_thaws: VecDeque<(Requester, Call)>,
     /// Writes that were not sent. Their machines hear of it at the end of the turn.
     refused: Vec<(Requester, CallId)>,
 }
@@ -45,8 +47,17 @@ impl ObjectCalls {
         self.refused.clear();
     }
 
+    fn thaws_under_way(&self) -> usize {
+        self.under_way.values().filter(|(machine, _)| matches!(machine, Requester::Thaw(..))).count()
+    }
+
     fn has_shared_permit(&self, requests_max: usize) -> bool {
-        self.under_way.len() < requests_max.min(limits::OBJECT_REQUESTS_MAX - limits::OBJECT_REQUESTS_RESERVED)
+        self.under_way.len() - self.thaws_under_way() < requests_max.min(limits::OBJECT_REQUESTS_MAX - limits::OBJECT_REQUESTS_RESERVED)
+    }
+
+    /// On a small node, the buffers of their connections add at most half to those of the others.
+    fn has_thaw_permit(&self, requests_max: usize) -> bool {
+        self.thaws_under_way() < (requests_max / 2).min(limits::THAW_REQUESTS_MAX)
     }
 }
 
@@ -84,11 +95,17 @@ impl Archiver {
         if machine.keeps_archive() {
             return self.send_call(cx, machine, call);
         }
-        self.calls.waiting.push_back((machine, call));
+        let waiting = if matches!(machine, Requester::Thaw(..)) { &mut self.calls.waiting_thaws } else { &mut self.calls.waiting };
+        waiting.push_back((machine, call));
         self.send_waiting_calls(cx);
     }
 
     pub(super) fn send_waiting_calls<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        while self.calls.has_thaw_permit(self.shares.requests)
+            && let Some((machine, call)) = self.calls.waiting_thaws.pop_front()
+        {
+            self.send_call(cx, machine, call);
+        }
         let may_write = self.may_write_objects();
         let is_waking = self.open.as_ref().is_some_and(|open| open.archive.is_waking(cx.env.now_ms));
         while self.calls.has_shared_permit(self.shares.requests)

@@ -29,6 +29,8 @@ struct Shared {
     /// What the command needed that has spent the room; 0 until then.
     needed: AtomicUsize,
     is_halted: AtomicBool,
+    /// Whether a cold value has halted it.
+    awaits_thaw: AtomicBool,
 }
 
 impl Drop for Shared {
@@ -42,8 +44,8 @@ impl Drop for Shared {
 impl ReplyRoom {
     /// An empty room. Forwarded commands may have an `allowance`, in bytes.
     pub fn new(budget: Arc<ReplyBudget>, allowance: Option<usize>) -> ReplyRoom {
-        let (taken, deposit, needed, is_halted) = Default::default();
-        ReplyRoom { shared: Arc::new(Shared { budget: Some(budget), allowance, taken, deposit, needed, is_halted }) }
+        let (taken, deposit, needed, is_halted, awaits_thaw) = Default::default();
+        ReplyRoom { shared: Arc::new(Shared { budget: Some(budget), allowance, taken, deposit, needed, is_halted, awaits_thaw }) }
     }
 
     /// What a reply of this [size](Reply::size) takes of a room.
@@ -109,6 +111,16 @@ impl ReplyRoom {
     /// One of the commands must wait for the bucket, or their client went away: the rest is refused without effect.
     pub fn halt(&self) {
         self.shared.is_halted.store(true, Relaxed);
+    }
+
+    /// Likewise for a cold value. The rest will be sent again, so the values that it needs are worth fetching now.
+    pub(in crate::host) fn halt_for_thaw(&self) {
+        self.shared.awaits_thaw.store(true, Relaxed);
+        self.halt();
+    }
+
+    pub(in crate::host) fn awaits_thaw(&self) -> bool {
+        self.shared.awaits_thaw.load(Relaxed)
     }
 
     /// Why a command of the queue is not to be done now.

@@ -32,7 +32,11 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::tablet::TabletChange;
-use strata_kv::{Overlay, connection::watches::Tickets, format::record::Stub};
+use strata_kv::{
+    Overlay,
+    connection::watches::Tickets,
+    format::{cold::Wanted, record::Stub},
+};
 use strata_raft_group::Place;
 use thaw::Thawing;
 use trim::Trim;
@@ -76,6 +80,8 @@ pub(super) struct WriteState<T> {
     pub(super) stream: role::Stream,
     /// Values that come home from the bucket, since a command needs them.
     thaws: BTreeMap<Stub, Thawing>,
+    /// Values that the refused commands of pipelines will need, each with the deadline of its command in monotonic milliseconds.
+    thaws_ahead: VecDeque<(Wanted, u64)>,
 }
 
 impl<T> WriteState<T> {
@@ -103,6 +109,7 @@ impl<T> WriteState<T> {
             durability: DurabilityState::default(),
             stream: role::Stream::default(),
             thaws: BTreeMap::new(),
+            thaws_ahead: VecDeque::new(),
         }
     }
 
@@ -147,6 +154,7 @@ impl<T> WriteState<T> {
         (self.last_place, self.must_drain, self.offloaded) = (None, false, None);
         self.expiry.rewind();
         self.thaws.clear();
+        self.thaws_ahead.clear();
         self.marks.settle(Hlc::MAX);
         self.durability.lose_lead();
         self.restart_trim();

@@ -83,6 +83,7 @@ impl Fatal {
 
 /// Starts the threads of a host. They run for as long as the process.
 pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Result<HostHandle, EngineError> {
+    around.objects.iter().for_each(|objects| objects.add_permits(limits::THAW_REQUESTS_MAX));
     let bucket = around.cold_objects.clone().zip(settings.tier.as_ref());
     let segments = bucket.map(|(objects, tier)| Segments::new(objects, tier.layout.clone(), settings.memory.clone()));
     let archive = around.cold_objects.clone().zip(settings.tier.as_ref()).filter(|_| settings.archive().is_some());

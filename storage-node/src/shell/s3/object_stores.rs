@@ -68,6 +68,11 @@ impl ObjectStores {
         }
     }
 
+    /// Allows so many more requests at once.
+    pub fn add_permits(&self, permits: usize) {
+        self.inner.under_way.add_permits(permits);
+    }
+
     /// The bucket of the configuration.
     pub fn place(&self) -> Place {
         Place { store: self.inner.settings.endpoint.clone(), bucket: self.inner.settings.bucket.clone() }

@@ -3,6 +3,7 @@
 mod census;
 mod damage;
 mod node;
+mod pipelines;
 mod splits;
 
 use node::{Node, TICK_MILLIS, ranged_bytes};

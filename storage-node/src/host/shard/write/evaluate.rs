@@ -203,6 +203,10 @@ impl<T> Replica<T> {
                     self.replay(cx, &mut result, (hlc, queued, reply));
                     continue;
                 }
+                Verdict::Refuse(NotDone::Frozen) if queued.command.room.awaits_thaw() && refusal.is_none() => {
+                    let ControlFlow::Continue(()) = self.refuse_and_thaw_ahead(cx, &*tablet, queued, hlc) else { break };
+                    continue;
+                }
                 Verdict::Refuse(why) => {
                     self.pass_on(queued.woken());
                     cx.env.refuse(queued.command.token, why);

@@ -5,22 +5,26 @@
 //! a command in the queue ──► refused without effect ─► fetched ─► brought home ─► whoever asked tries again, and finds it
 //! ```
 //!
-//! No queue waits for the bucket, and no other client.
+//! No queue waits for the bucket, and no other client. The rest of a refused command's pipeline is refused too, each command after a dry run
+//! that finds its values. So a pipeline waits for one round trip, and not for one per command.
 
-use super::{maintenance::Maintenance, queue::Queued};
+use super::{maintenance::Maintenance, prefetch, queue::Queued};
 use crate::{
     host::{
         NotDone,
         mail::message::Feed,
-        shard::{ShardTurn, context::LoopContext, replica::Replica},
+        shard::{ShardTurn, context::LoopContext, read::budget::ReadBudget, replica::Replica},
     },
     limits,
     memory::{Account, Purpose, Reservation},
 };
 use bytes::Bytes;
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering::Relaxed},
+use std::{
+    ops::ControlFlow,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 use strata_archive::{
     Answered, Call, CallId, Place,
@@ -28,13 +32,15 @@ use strata_archive::{
     shares::Shares,
     store::{Range, Request, Response},
 };
-use strata_base::{IncarnationId, ShardId};
+use strata_base::{Hlc, IncarnationId, ShardId};
+use strata_engine::tablet::Tablet;
 use strata_kv::{
-    ReadError,
+    ReadError, View,
     format::{
         cold::{Frame, Segment, Wanted},
         record::Stub,
     },
+    upkeep::tiering,
 };
 
 /// A value on its way home.
@@ -142,26 +148,80 @@ impl<T> Replica<T> {
     /// Refuses a command that needs a value or a file from the bucket; its router repeats it.
     pub(super) fn refuse_until_fetched(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, lacks: ReadError) {
         // What its connection has sent behind it must not pass it.
-        queued.command.room.halt();
-        let ReadError::Frozen(wanted) = lacks else { return cx.env.refuse(queued.command.token, NotDone::Loading) };
-        cx.env.refuse(queued.command.token, NotDone::Frozen);
-        wanted.into_iter().for_each(|wanted| self.begin_thaw(cx, wanted));
-    }
-
-    /// A command in the queue needs a value from the bucket.
-    fn begin_thaw(&mut self, cx: &mut LoopContext<'_, T>, wanted: Wanted) {
-        let Some(settings) = &cx.env.settings.tier else { return };
-        if self.writes.thaws.len() >= limits::THAWS_MAX || self.writes.thaws.contains_key(&wanted.stub) {
-            return;
+        let ReadError::Frozen(wanted) = lacks else {
+            queued.command.room.halt();
+            return cx.env.refuse(queued.command.token, NotDone::Loading);
+        };
+        queued.command.room.halt_for_thaw();
+        for wanted in &wanted {
+            self.begin_thaw(cx, wanted);
         }
-        let Some(call) = request_of(&wanted, &settings.place, &settings.layout) else { return };
-        let stub = wanted.stub;
-        let Some(memory) = ThawMemory::take(&cx.env.settings.memory, &cx.node.common.thawing_bytes, stub.bytes) else { return };
-        self.writes.thaws.insert(stub, Thawing::Asked { wanted, memory });
-        cx.feed(Feed::FetchFrame { shard: self.shard, stub, call: Box::new(call) });
+        // Its other keys may be cold too, so it is refused like those behind it. A woken command must not pass its turn on.
+        if queued.woken_by.is_none() && queued.command.call.key_positions().nth(1).is_some() {
+            return self.writes.push_front(queued);
+        }
+        cx.env.refuse(queued.command.token, NotDone::Frozen);
     }
 
-    /// Proposes what is here, now or at the next tick.
+    /// Refuses a command of a pipeline that waits for a cold value, and fetches what it will need. Breaks if the queue has to wait for a
+    /// prefetch first.
+    pub(super) fn refuse_and_thaw_ahead(
+        &mut self,
+        cx: &mut LoopContext<'_, T>,
+        tablet: &dyn Tablet,
+        queued: Queued<T>,
+        hlc: Hlc,
+    ) -> ControlFlow<()> {
+        let (call, facts) = (&queued.command.call, cx.facts_on_loop(self, queued.random));
+        let reader = self.writes.prefetches.reader(prefetch::Purpose::Commands, tablet);
+        let records_max = if call.spec.is_write() { cx.env.settings.write_records_at_once } else { cx.env.settings.records_at_once };
+        let budget = ReadBudget::new(&reader, records_max).keeping(limits::PREFETCH_BYTES_MIN);
+        let (wanted, result) = tiering::needed_by(call, &mut View::with_facts(&budget, &mut self.writes.overlay, hlc, facts));
+        let is_uncached = result == Err(ReadError::Cold) && !budget.lacked_records();
+        drop(reader);
+        for wanted in wanted.into_iter().filter(|wanted| wanted.meta_key.len() <= limits::THAW_AHEAD_KEY_BYTES_MAX) {
+            let ahead = &mut self.writes.thaws_ahead;
+            if ahead.len() < limits::THAWS_AHEAD_MAX && ahead.iter().all(|(known, _)| known.stub != wanted.stub) {
+                ahead.push_back((wanted, queued.deadline_ms));
+            }
+        }
+        self.begin_thaws_ahead(cx);
+        if is_uncached && queued.misses < limits::THAW_AHEAD_PREFETCHES_MAX {
+            self.writes.push_front(Queued { misses: queued.misses + 1, ..queued });
+            cx.prefetch_queue(self);
+            return ControlFlow::Break(());
+        }
+        self.pass_on(queued.woken());
+        cx.env.refuse(queued.command.token, NotDone::Frozen);
+        ControlFlow::Continue(())
+    }
+
+    /// Begins to fetch the values of later commands, as far as there is room beside those that commands wait for now.
+    fn begin_thaws_ahead(&mut self, cx: &mut LoopContext<'_, T>) {
+        while self.writes.thaws.len() < limits::THAWS_AHEAD_AT_ONCE
+            && let Some((wanted, deadline_ms)) = self.writes.thaws_ahead.pop_front()
+        {
+            if cx.env.now.monotonic_ms < deadline_ms && !self.begin_thaw(cx, &wanted) {
+                return self.writes.thaws_ahead.push_front((wanted, deadline_ms));
+            }
+        }
+    }
+
+    /// A command in the queue needs a value from the bucket. Returns false if there is no room for it now.
+    fn begin_thaw(&mut self, cx: &mut LoopContext<'_, T>, wanted: &Wanted) -> bool {
+        let (stub, tier) = (wanted.stub, cx.env.settings.tier.as_ref());
+        let call = tier.filter(|_| !self.writes.thaws.contains_key(&stub)).and_then(|tier| request_of(wanted, &tier.place, &tier.layout));
+        let Some(call) = call else { return true };
+        if self.writes.thaws.len() >= limits::THAWS_MAX {
+            return false;
+        }
+        let Some(memory) = ThawMemory::take(&cx.env.settings.memory, &cx.node.common.thawing_bytes, stub.bytes) else { return false };
+        self.writes.thaws.insert(stub, Thawing::Asked { wanted: wanted.clone(), memory });
+        cx.feed(Feed::FetchFrame { shard: self.shard, stub, call: Box::new(call) });
+        true
+    }
+
+    /// Proposes what is here, now or at the next tick, and asks for more.
     pub(crate) fn settle_thaws(&mut self, cx: &mut LoopContext<'_, T>) {
         let here = self
             .writes
@@ -170,10 +230,11 @@ impl<T> Replica<T> {
             .filter_map(|(stub, thawing)| if let Thawing::Here { step, .. } = thawing { Some((*stub, step.clone())) } else { None });
         for (stub, step) in here.collect::<Vec<_>>() {
             if self.writes.overlay.bytes() > limits::THAWED_BYTES_AT_ONCE || self.run_maintenance(cx, &step).is_none() {
-                return;
+                break;
             }
             self.writes.thaws.remove(&stub);
         }
+        self.begin_thaws_ahead(cx);
     }
 }
 

@@ -10,7 +10,11 @@ use bytes::Bytes;
 use std::sync::{Arc, Weak};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::{ReadSet, Recorder, Tablet};
-use strata_kv::{Facts, Family, Overlay, Read, ReadError, View, Visitor, command::Call, upkeep::expiry};
+use strata_kv::{
+    Facts, Failure, Family, Overlay, Read, ReadError, View, Visitor,
+    command::Call,
+    upkeep::{expiry, tiering},
+};
 
 /// The prefetch that a job belongs to.
 #[derive(Clone, Debug)]
@@ -124,7 +128,10 @@ impl PrefetchJob {
             // A reply can be far larger than its records: MGET may repeat a key, and a string may be sparse.
             let budget = ReadBudget::new(reader, records_max).keeping(bytes_max.max(limits::PREFETCH_BYTES_MIN).saturating_mul(2));
             let mut view = View::with_facts(&budget, &mut overlay, hlc, Facts { random: *random, is_prefetch: true, ..self.facts });
-            drop(call.try_evaluate(&mut view));
+            if let Err(Failure::Read(ReadError::Frozen(_))) = call.try_evaluate(&mut view) {
+                // The event loop will look for the other cold values of the call, too.
+                drop(tiering::needed_by(call, &mut view));
+            }
             hlc = view.finish().hlc.next(0);
         }
     }
