@@ -240,7 +240,7 @@ impl Archiver {
             let timetable = Timetable::new(now_ms, policy, is_restored || replica.unfinished_birth(cx.node.routes.catalog()).is_some());
             let new = || LedShard {
                 term,
-                timetable,
+                timetable: timetable.with_jitter(policy, &mut cx.env.rng),
                 step_attempt: 0,
                 // An adoption cannot wait for a census.
                 job: timetable.has_adopted().then(|| Job::Census(Box::default())),

@@ -42,6 +42,12 @@ impl Timetable {
         Timetable { ended_ms: now_ms, first_due_ms, age_ms, adopt_ms: is_restored.then_some(now_ms), resume_ms: None, stalled: None }
     }
 
+    /// Shortens the first pause by up to a quarter. Otherwise the same shards would be last in line after every restart.
+    pub(super) fn with_jitter(self, policy: Policy, rng: &mut fastrand::Rng) -> Timetable {
+        let due_ms = self.tiering_due_ms(policy);
+        Timetable { first_due_ms: Some(due_ms - rng.u64(..=(due_ms - self.ended_ms) / 4)), ..self }
+    }
+
     pub(super) fn age_ms(&self) -> u64 {
         self.age_ms
     }
@@ -146,6 +152,14 @@ mod tests {
         assert_eq!(timetable.due_ms(policy), HOUR_MILLIS);
         timetable.finish(HOUR_MILLIS, false, false);
         assert_eq!(timetable.due_ms(policy), 22 * HOUR_MILLIS);
+    }
+
+    #[test]
+    fn of_leaders_that_begin_together_each_may_be_first() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut first = || next(&[(); 4].map(|()| Timetable::new(0, POLICY, false).with_jitter(POLICY, &mut rng)), HOUR_MILLIS);
+        let firsts: std::collections::BTreeSet<_> = (0..50).map(|_| first()).collect();
+        assert_eq!(firsts, [1, 2, 3, 4].map(Some).into());
     }
 
     #[test]
