@@ -431,7 +431,7 @@ pub const SEGMENT_BYTES: usize = 8 << 20;
 /// How many keys are passed in one look for old values.
 pub const FREEZE_KEYS_AT_ONCE: usize = 100_000;
 
-/// After the count of a census, a node rests for so many times as long. Counts thus take a fifth of one core at most.
+/// After the count of a census, a node rests for so many times as long, unless its disk is nearly full or it copies cold values.
 pub const CENSUS_REST_FACTOR: u64 = 4;
 
 /// Maximum number of shards whose walks run at once. Each holds one segment in memory.
@@ -538,10 +538,7 @@ pub const USES_BYTES_MAX: usize = 256 << 10;
 /// Values that one shard brings home at the same time, since commands need them.
 pub const THAWS_MAX: usize = 64;
 
-/// The values for later commands of pipelines are asked for only while a shard has fewer thaws than this, so other clients find room.
-pub const THAWS_AHEAD_AT_ONCE: usize = THAWS_MAX / 4 * 3;
-
-/// Maximum number of such values that wait in a shard. A further one is fetched when its command is repeated.
+/// Maximum number of values for later commands of pipelines that wait in a shard. A further one is fetched when its command is repeated.
 pub const THAWS_AHEAD_MAX: usize = PIPELINE_MAX;
 
 /// Likewise for a value with a longer key than this, in bytes. That bounds the memory of those that wait.
@@ -552,6 +549,11 @@ pub const THAW_AHEAD_PREFETCHES_MAX: u8 = 2;
 
 /// Maximum number of requests for thaws that a node has under way, beside [`OBJECT_REQUESTS_MAX`].
 pub const THAW_REQUESTS_MAX: usize = 64;
+
+/// The same for a node whose memory allows so many other requests. The buffers of their connections add at most half to those.
+pub fn thaw_requests(other_requests: usize) -> usize {
+    (other_requests / 2).min(THAW_REQUESTS_MAX)
+}
 
 /// While more than this is proposed in a shard, in bytes, no value comes home: an append with many of them would keep all shards waiting.
 pub const THAWED_BYTES_AT_ONCE: usize = 4 << 20;

@@ -91,6 +91,9 @@ pub const STAGED_EFFECTS_MAX: usize = 4_096;
 /// Maximum number of effects of a command on a thread that others wait for.
 pub const EFFECTS_AT_ONCE: usize = 10_000;
 
+/// Maximum number of a transaction's calls that a dry run looks at for cold values.
+pub const DRY_RUN_CALLS_MAX: usize = 1_024;
+
 /// Members whose names take more than this fraction of [`EFFECT_BYTES_MAX`] are removed by a range, and so many bytes of a list are not shifted.
 pub const REMOVED_BY_KEY_SHARE: usize = 12;
 

@@ -55,9 +55,8 @@ impl ObjectCalls {
         self.under_way.len() - self.thaws_under_way() < requests_max.min(limits::OBJECT_REQUESTS_MAX - limits::OBJECT_REQUESTS_RESERVED)
     }
 
-    /// On a small node, the buffers of their connections add at most half to those of the others.
     fn has_thaw_permit(&self, requests_max: usize) -> bool {
-        self.thaws_under_way() < (requests_max / 2).min(limits::THAW_REQUESTS_MAX)
+        self.thaws_under_way() < limits::thaw_requests(requests_max)
     }
 }
 

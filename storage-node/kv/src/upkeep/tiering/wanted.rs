@@ -1,10 +1,11 @@
 //! Finds all cold values of a call, so that they are fetched together. Its evaluation ends at the first one.
 
 use crate::{
-    Failure, ReadError, View,
+    ErrorReply, Failure, ReadError, View,
     command::Call,
     connection::transaction,
     format::{cold::Wanted, record::Stub},
+    limits,
 };
 use std::collections::BTreeSet;
 
@@ -30,6 +31,7 @@ impl Gathered {
         let Err(failure) = call.evaluate_part(view) else { return Ok(()) };
         view.restore(before);
         match failure {
+            Failure::Reply(error) if error == ErrorReply::TOO_MUCH_AT_ONCE => Err(ReadError::Long),
             Failure::Reply(_) => Ok(()),
             Failure::Read(ReadError::Frozen(first)) => {
                 self.add(first);
@@ -47,11 +49,14 @@ pub fn wanted_by(call: &Call, view: &mut View<'_>) -> Result<Vec<Wanted>, ReadEr
 }
 
 /// The cold values that a call needs, by a dry run that leaves no effect. A command that needs one is taken to need those of all its keys, and
-/// each command of a transaction counts alone. If a record cannot be read, the values are those that were found before.
+/// each command of a transaction counts alone. If a record cannot be read, or the run gets too long for an event loop, the
+/// values are those that were found before.
 pub fn needed_by(call: &Call, view: &mut View<'_>) -> (Vec<Wanted>, Result<(), ReadError>) {
     let mut gathered = Gathered::default();
     view.rights = call.rights.clone().map(|rights| rights as _);
-    let result = transaction::calls_of(call).try_for_each(|call| gathered.add_needs_of(&call, view));
+    let result = transaction::calls_of(call).enumerate().try_for_each(|(nth, call)| {
+        if nth < limits::DRY_RUN_CALLS_MAX { gathered.add_needs_of(&call, view) } else { Err(ReadError::Long) }
+    });
     view.undo();
     (gathered.wanted, result)
 }

@@ -203,7 +203,7 @@ impl<T> Replica<T> {
                     self.replay(cx, &mut result, (hlc, queued, reply));
                     continue;
                 }
-                Verdict::Refuse(NotDone::Frozen) if queued.command.room.awaits_thaw() && refusal.is_none() => {
+                Verdict::Refuse(NotDone::Frozen) if cx.thaws_ahead_for(&queued.command, refusal.is_some()) => {
                     let ControlFlow::Continue(()) = self.refuse_and_thaw_ahead(cx, &*tablet, queued, hlc) else { break };
                     continue;
                 }

@@ -11,7 +11,7 @@
 use super::{maintenance::Maintenance, prefetch, queue::Queued};
 use crate::{
     host::{
-        NotDone,
+        Command, NotDone,
         mail::message::Feed,
         shard::{ShardTurn, context::LoopContext, read::budget::ReadBudget, replica::Replica},
     },
@@ -128,10 +128,7 @@ impl<T> ShardTurn<'_, T> {
 
     /// A client has read a value from the bucket.
     pub(crate) fn on_frozen_read(&mut self, shard: ShardId, value: Arc<ReadValue>) {
-        // A disk that is nearly full is for writes, and so is a log that nobody can archive.
-        if self.cx.node.has_less_than(2 * self.cx.node.disk.reserve_bytes)
-            || self.cx.shared.is_archive_full(&self.cx.env.settings, self.cx.archive)
-        {
+        if !self.cx.may_thaw_for_reads() {
             return;
         }
         let since_ms = self.cx.env.now_ms.saturating_sub(self.cx.cold_after_ms(shard).unwrap_or(u64::MAX));
@@ -141,6 +138,27 @@ impl<T> ShardTurn<'_, T> {
             replica.run_maintenance(&mut self.cx, &Maintenance::NoteRead(value, since_ms));
         }
         self.cx.touch(shard);
+    }
+}
+
+impl<T> LoopContext<'_, T> {
+    /// A disk that is nearly full is for writes, and so is a log that nobody can archive.
+    fn may_thaw_for_reads(&self) -> bool {
+        !self.node.has_less_than(2 * self.node.disk.reserve_bytes) && !self.shared.is_archive_full(&self.env.settings, self.archive)
+    }
+
+    /// Whether the node may fetch a value that no command waits for yet. That leaves half of the memory and a quarter of the requests to
+    /// the values that commands wait for now.
+    fn may_thaw_ahead(&self) -> bool {
+        let (shares, node_bytes) = (Shares::of(self.env.settings.memory.capacity_bytes()), &self.node.common.thawing_bytes);
+        // Each thaw of the node points to the counter.
+        let thaws = Arc::strong_count(node_bytes) - 1;
+        thaws < limits::thaw_requests(shares.requests) / 4 * 3 && node_bytes.load(Relaxed) < shares.thaw_bytes / 2
+    }
+
+    /// Whether a refused command gets its cold values fetched ahead. `is_refused` says that the node admits no such write now.
+    pub(super) fn thaws_ahead_for(&self, command: &Command<T>, is_refused: bool) -> bool {
+        command.room.awaits_thaw() && !is_refused && (command.call.spec.is_write() || self.may_thaw_for_reads())
     }
 }
 
@@ -157,7 +175,8 @@ impl<T> Replica<T> {
             self.begin_thaw(cx, wanted);
         }
         // Its other keys may be cold too, so it is refused like those behind it. A woken command must not pass its turn on.
-        if queued.woken_by.is_none() && queued.command.call.key_positions().nth(1).is_some() {
+        let call = &queued.command.call;
+        if queued.woken_by.is_none() && (call.spec.group == "transactions" || call.key_positions().nth(1).is_some()) {
             return self.writes.push_front(queued);
         }
         cx.env.refuse(queued.command.token, NotDone::Frozen);
@@ -196,9 +215,10 @@ impl<T> Replica<T> {
         ControlFlow::Continue(())
     }
 
-    /// Begins to fetch the values of later commands, as far as there is room beside those that commands wait for now.
+    /// Begins to fetch the values of later commands, as far as there is room.
     fn begin_thaws_ahead(&mut self, cx: &mut LoopContext<'_, T>) {
-        while self.writes.thaws.len() < limits::THAWS_AHEAD_AT_ONCE
+        while !self.writes.thaws_ahead.is_empty()
+            && cx.may_thaw_ahead()
             && let Some((wanted, deadline_ms)) = self.writes.thaws_ahead.pop_front()
         {
             if cx.env.now.monotonic_ms < deadline_ms && !self.begin_thaw(cx, &wanted) {
