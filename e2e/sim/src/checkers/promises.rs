@@ -8,7 +8,7 @@ use crate::{
     time::MILLI,
     violation::{Check, Violation},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use strata_archive::restore::{Plan, PlanError, Target};
 use strata_base::{ShardId, TableId};
 
@@ -76,7 +76,10 @@ impl PromiseChecker {
         if cluster.archive.floor_ms > 0 && target_ms >= cluster.archive.floor_ms {
             check_trimmed(target_ms, &to_earlier, &bucket.plan_from_all(now_ms, Target::Time(target_ms)))?;
         }
-        let covered: BTreeSet<ShardId> = promised.iter().filter(|(_, promised)| **promised >= target_ms).map(|(shard, _)| *shard).collect();
+        // After clocks were set back, a write that follows a promise can carry an earlier time. So only archived entries are owed then.
+        let archived = |shard: ShardId| plan.shards.iter().find(|planned| planned.shard == shard).map_or(0, |planned| planned.cut.index);
+        let owed = |shard: ShardId| (shard, if cx.options.time_is_sound { u64::MAX } else { archived(shard) });
+        let covered = promised.iter().filter(|(_, promised)| **promised >= target_ms).map(|(shard, _)| owed(*shard)).collect();
         // What the plan does not go on with is lost from where it began.
         let began = |shard: ShardId| bucket.first.shard(shard).and_then(|shard| shard.origin).map_or(START, |origin| origin.cut);
         for (shard, promised) in promised {
@@ -86,7 +89,7 @@ impl PromiseChecker {
                 continue;
             }
             let cut = planned.map_or_else(|| began(shard), |planned| planned.cut);
-            if let Some(sentence) = replicas.broken_promise(shard, cut, promised + too_much)
+            if let Some(sentence) = replicas.broken_promise(shard, cut, promised + too_much, u64::MAX)
                 && cx.options.time_is_sound
             {
                 return Err(Check::Promise.says(sentence));
@@ -98,12 +101,12 @@ impl PromiseChecker {
 }
 
 /// A plan to restore an earlier moment holds nothing later, and of shards that had promised that moment all of the log up to it. What only
-/// checkpoints hold has no moments between them: there a plan ends at a gap, and says so.
+/// checkpoints hold has no moments between them: there a plan ends at a gap, and says so. `covered` has those shards, each with its last owed entry.
 fn check_plan_to(
     replicas: &ReplicaChecker,
     target_ms: u64,
     plan: Result<Plan, PlanError>,
-    covered: &BTreeSet<ShardId>,
+    covered: &BTreeMap<ShardId, u64>,
 ) -> Result<(), Violation> {
     let plan = match plan {
         Ok(plan) => plan,
@@ -115,9 +118,9 @@ fn check_plan_to(
             return Err(Check::Bucket.says(format!("a plan for {target_ms} ms has shard {} up to {:?}", planned.shard, planned.cut)));
         }
         let ends_at_gap = planned.gap.is_some_and(|(last, _)| last == planned.cut.index);
-        if covered.contains(&planned.shard)
+        if let Some(index_max) = covered.get(&planned.shard)
             && !ends_at_gap
-            && let Some(sentence) = replicas.broken_promise(planned.shard, planned.cut, target_ms)
+            && let Some(sentence) = replicas.broken_promise(planned.shard, planned.cut, target_ms, *index_max)
         {
             return Err(Check::Bucket.says(format!("by a plan for {target_ms} ms, {sentence}")));
         }

@@ -173,9 +173,9 @@ impl ReplicaChecker {
         rng.choice(self.seen.values()).map(|(_, content)| content.hlc.millis())
     }
 
-    /// Whether a cut loses an entry older than a promise. Raft's own entries repeat the HLC of the one before, and lose nothing.
-    pub(crate) fn broken_promise(&self, shard: ShardId, cut: Cut, promised_ms: u64) -> Option<String> {
-        let lost = self.seen.range((shard, cut.index + 1)..=(shard, u64::MAX));
+    /// Whether a cut loses an entry that is older than a promise, up to `index_max`. Raft's own entries repeat the HLC of the one before, and lose nothing.
+    pub(crate) fn broken_promise(&self, shard: ShardId, cut: Cut, promised_ms: u64, index_max: u64) -> Option<String> {
+        let lost = self.seen.range((shard, cut.index + 1)..=(shard, u64::MAX)).take_while(|((_, index), _)| *index <= index_max);
         let mut old = lost.filter(|(_, (_, content))| content.hlc > cut.hlc && content.hlc.millis() < promised_ms);
         let ((_, index), (_, content)) = old.next()?;
         let hlc = content.hlc;
