@@ -131,6 +131,37 @@ async fn writes_bring_values_home(client: &mut RedisClient, port: u16) -> Result
     must(said == expected.as_bytes(), || format!("a pipeline on a cold value says {}", shown(&said)))
 }
 
+/// Sends a pipeline while the bucket answers nothing, until it was asked for 32 values. Returns the replies.
+async fn with_32_reads_at_once(scene: &Scene, ground: &Ground, pipeline: String) -> Result<String, Failure> {
+    ground.proxy.set_mode(Mode::Swallow);
+    let before = ground.proxy.traffic();
+    let all_are_asked = async {
+        // A command that has reached its deadline would let the next one ask.
+        let asked = wait::until(Duration::from_secs(4), "all values are asked for before the first one arrives", async || {
+            let asked = reads(&ground.proxy.traffic().since(&before));
+            if asked >= 32 { Ok(()) } else { Err(format!("{asked} are")) }
+        });
+        asked.await.map(|()| ground.proxy.set_mode(Mode::Pass))
+    };
+    let (replies, ()) = tokio::try_join!(converse(scene.cluster.ports(1).plain, pipeline.as_bytes()), all_are_asked)?;
+    Ok(String::from_utf8_lossy(&replies).into_owned())
+}
+
+#[test]
+fn the_cold_values_of_a_pipeline_are_fetched_together() -> Result<(), Failure> {
+    play_archived("the_cold_values_of_a_pipeline_are_fetched_together", options(), async |scene, ground| {
+        scene.cluster.bootstrap_archived().await?;
+        freeze(scene, &mut scene.client(Door::Plain, 0)).await?;
+        let appends = (0..32).map(|number| format!("APPEND value:{number} x\r\n")).collect();
+        let said = with_32_reads_at_once(scene, ground, appends).await?;
+        must(said == format!(":{}\r\n", STRING_BYTES + 1).repeat(32), || format!("the writes say {said}"))?;
+        let counts = (32..64).map(|number| format!("BITCOUNT value:{number}\r\n")).collect();
+        let said = with_32_reads_at_once(scene, ground, counts).await?;
+        let bits = |number| format!(":{}\r\n", value(number).iter().map(|byte| byte.count_ones()).sum::<u32>());
+        must(said == (32..64).map(bits).collect::<String>(), || format!("the reads say {said}"))
+    })
+}
+
 #[test]
 fn cold_values_wait_for_their_bucket_and_hot_ones_do_not() -> Result<(), Failure> {
     play_archived("cold_values_wait_for_their_bucket_and_hot_ones_do_not", options(), async |scene, ground| {
