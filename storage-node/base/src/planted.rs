@@ -183,6 +183,30 @@ mistakes! {
     SegmentDetachedInUse = "segment-detached-in-use",
     /// A value is frozen though somebody wrote to its key since it was looked at.
     FrozenOverWrite = "frozen-over-write",
+    /// An element is written although it lives in a slab.
+    WrittenWhileCold = "written-while-cold",
+    /// A new slab takes a row that has left the old one since.
+    GoneRowTaken = "gone-row-taken",
+    /// A new slab takes a local row that was written since.
+    MovedOverWrite = "moved-over-write",
+    /// A row comes home although it has left its slab before.
+    StaleRowComesHome = "stale-row-comes-home",
+    /// A row whose slab was not fetched counts as absent.
+    FetchErrorIsAbsent = "fetch-error-is-absent",
+    /// A row comes home, and its summary still lists it.
+    HomeKeepsFingerprint = "home-keeps-fingerprint",
+    /// A range delete leaves the summaries that it covers.
+    RangeKeepsSummary = "range-keeps-summary",
+    /// A new slab takes the rows of one that is gone, as after a flush.
+    StepIgnoresFlush = "step-ignores-flush",
+    /// The trim after a split counts only local keys.
+    TrimSkipsSlabs = "trim-skips-slabs",
+    /// A payload with slabs becomes a frame of its local rows.
+    FrameWithoutSlabs = "frame-without-slabs",
+    /// A census counts frames only, so a segment of slabs counts as garbage.
+    CensusSkipsSlabs = "census-skips-slabs",
+    /// Summaries name a segment before it is in the bucket.
+    SummaryBeforeUpload = "summary-before-upload",
     /// A node obeys an order of an epoch older than one that it obeyed.
     EpochIgnored = "epoch-ignored",
     /// An operator goes on in the epoch of the one before it.
