@@ -145,8 +145,8 @@ pub type MomentReader = Box<dyn FnOnce(&dyn TabletRead) + Send>;
 
 /// One moment of a tablet, to be read later, whatever is written meanwhile. While it is kept, what it shows takes room on the disk.
 pub trait TabletMoment: Send {
-    /// Has it read: by a thread of its own where the tablet has files, and at once where it is in memory.
-    fn read(self: Box<Self>, reader: MomentReader);
+    /// Has it read: by a thread of its own where the tablet has files, and at once where it is in memory. It may be read again.
+    fn read(&self, reader: MomentReader);
 }
 
 /// The applied state of one replica. Reads see all writes before them.

@@ -279,8 +279,8 @@ impl TabletRead for InMemory<'_> {
 }
 
 impl TabletMoment for Moment {
-    fn read(self: Box<Self>, reader: MomentReader) {
-        reader(&*self);
+    fn read(&self, reader: MomentReader) {
+        reader(self);
     }
 }
 

@@ -15,7 +15,7 @@ use std::{
 
 /// A moment that nobody reads yet. A snapshot borrows its database, so a thread owns both.
 pub(super) struct HeldMoment {
-    /// The thread ends when it has read, or when nobody can ask it to any more.
+    /// The thread ends when nobody can ask it to read any more.
     reader: SyncSender<MomentReader>,
 }
 
@@ -26,14 +26,12 @@ impl HeldMoment {
         let hold = move || {
             let snapshot = tablet.db.snapshot();
             let moment = AtOnce { tablet: &tablet, snapshot, is_in_memory: false, access };
-            if holds.send(()).is_ok()
-                && let Ok(read) = given.recv()
-            {
-                read(&moment);
+            if holds.send(()).is_ok() {
+                given.iter().for_each(|read| read(&moment));
             }
         };
         let held = Builder::new().name("moment".to_owned()).spawn(hold).map_err(EngineError::failed("cannot start a thread"))?;
-        // Not joined: it ends with its reading.
+        // Not joined: it ends with its last reading.
         drop(held);
         is_held.recv().map_err(EngineError::failed("cannot hold a moment of a tablet"))?;
         Ok(HeldMoment { reader })
@@ -41,7 +39,7 @@ impl HeldMoment {
 }
 
 impl TabletMoment for HeldMoment {
-    fn read(self: Box<Self>, reader: MomentReader) {
+    fn read(&self, reader: MomentReader) {
         // The thread waits for just this.
         let _ = self.reader.send(reader);
     }
