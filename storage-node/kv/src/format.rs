@@ -14,3 +14,4 @@ pub mod library;
 pub mod mirror;
 pub mod rdb;
 pub mod record;
+pub mod slab;

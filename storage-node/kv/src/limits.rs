@@ -94,6 +94,21 @@ pub const EFFECTS_AT_ONCE: usize = 10_000;
 /// Maximum number of a transaction's calls that a dry run looks at for cold values.
 pub const DRY_RUN_CALLS_MAX: usize = 1_024;
 
+/// Maximum number of slabs that a scan asks for at once.
+pub const READ_AHEAD_SLABS_MAX: usize = 256;
+
+/// A scan asks for no further slab once those of one round have this many bytes of rows.
+pub const READ_AHEAD_BYTES_MAX: usize = 8 << 20;
+
+/// A payload with more summaries than this loses them by one range, which costs RocksDB as much as thousands of writes.
+pub const SUMMARIES_REMOVED_BY_KEY_MAX: usize = 64;
+
+/// The pause of a sweep that waits for slabs, in milliseconds.
+pub const SWEEP_PAUSE_MILLIS: u64 = 1_000;
+
+/// Maximum number of slabs that one step of a sweep asks for.
+pub const SWEEP_SLABS_MAX: usize = 32;
+
 /// Members whose names take more than this fraction of [`EFFECT_BYTES_MAX`] are removed by a range, and so many bytes of a list are not shifted.
 pub const REMOVED_BY_KEY_SHARE: usize = 12;
 

@@ -13,6 +13,7 @@ use crate::{
         settings::Settings,
         statistics::Statistics,
     },
+    format::slab::{self, Summary},
     protocol::publication::Publication,
     view::{overlay::Visitor, scripts::RunningScript},
 };
@@ -23,9 +24,12 @@ use std::{
 };
 use strata_base::FeatureLevel;
 
+mod index;
 mod structure;
+mod tiered;
 
 pub use structure::check_structure;
+pub use tiered::{Batch, MapBucket, TieredShard, step};
 
 /// A tablet that is three ordered maps.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,6 +71,23 @@ impl MapStore {
     pub fn check_structure(&self) -> Result<(), String> {
         let records = |family: Family| self.families[family as usize].iter().map(|(key, value)| (&key[..], &value[..])).collect();
         check_structure([Family::Meta, Family::Data, Family::Due].map(records), &self.counts)
+    }
+
+    /// The same store with every row of its slabs on the volume, and without their index. Fails if a row lives twice.
+    pub fn without_slabs(&self, bucket: &MapBucket) -> Result<MapStore, String> {
+        let mut whole = self.clone();
+        for (key, value) in self.range(Family::Data, slab::INDEX_BEGIN, slab::INDEX_END) {
+            whole.families[Family::Data as usize].remove(key);
+            let Some(summary) = Summary::decode(key, value).map_err(|error| error.to_string())? else { continue };
+            let slab = bucket.slab(summary.stub).ok_or("the bucket lacks a slab")?;
+            for (_, (key, value)) in slab.iter().enumerate().filter(|(nth, _)| summary.is_live(*nth)) {
+                let is_found = (&summary.first[..]..=&summary.last[..]).contains(&key) && summary.may_hold(key);
+                if whole.families[summary.family as usize].insert(key.to_vec(), value.clone()).is_some() || !is_found {
+                    return Err(format!("{} lives twice, or where nobody finds it", key.escape_ascii()));
+                }
+            }
+        }
+        Ok(whole)
     }
 
     fn range(&self, family: Family, from: &[u8], to: &[u8]) -> impl DoubleEndedIterator<Item = (&Vec<u8>, &Bytes)> {

@@ -4,6 +4,7 @@ use crate::{
     Counts, Effect, ErrorReply, Failure, Family, Layered, Overlay, Read, ReadError,
     format::{
         change_stream::NoteKind,
+        cold::Wanted,
         record::{self, Body, Due, Head, Keyspace, Payload, Prefix, Record},
     },
     limits,
@@ -29,6 +30,7 @@ mod foreign;
 mod frozen;
 mod groups;
 mod hashes;
+pub(crate) mod index;
 mod key_scans;
 mod libraries;
 mod lists;
@@ -42,11 +44,13 @@ pub(crate) mod overlay;
 pub(crate) mod random;
 pub(crate) mod ranges;
 mod renewal;
+mod rows;
 mod runs;
 pub mod scripts;
 mod sets;
 mod side;
 mod sizes;
+mod slabs;
 mod sorted_sets;
 mod spans;
 mod sparse;
@@ -56,6 +60,7 @@ mod stale;
 mod streams;
 mod strings;
 mod values;
+mod wanted;
 
 pub(crate) use budget::Budget;
 pub use elements::Members;
@@ -73,6 +78,7 @@ pub use sparse::{PartVisitor, SparseString};
 pub(crate) use streams::split_fields;
 pub use strings::string_length;
 pub use values::ValueVisitor;
+pub(crate) use wanted::Gathered;
 
 /// One command's window on a shard: reads through overlay and tablet, and collects effects.
 ///
@@ -87,6 +93,9 @@ pub struct View<'a> {
     pub(crate) rights: Option<Arc<dyn Permissions>>,
     pub(crate) locks: side::Locks,
     notes: notes::Notes,
+    markers: rows::Markers,
+    /// The slabs that sweeps wait for.
+    pub(crate) awaited: Vec<Wanted>,
     keyspace: Keyspace,
     effects: Vec<Effect>,
     effect_bytes: usize,
@@ -150,6 +159,8 @@ impl<'a> View<'a> {
             rights: None,
             locks: side::Locks::default(),
             notes: notes::Notes::default(),
+            markers: rows::Markers::default(),
+            awaited: Vec::new(),
             keyspace: Keyspace::of(facts.slots),
             effects: Vec::new(),
             effect_bytes: 0,
@@ -244,6 +255,7 @@ impl<'a> View<'a> {
     /// Undoes everything that the command has written. What it took for expired stays so.
     pub fn undo(&mut self) {
         self.overlay.rewind();
+        self.markers.forget();
         self.effects.clear();
         self.notes.unnamed = None;
         self.written.clear();
@@ -285,6 +297,7 @@ impl<'a> View<'a> {
     /// Undoes what the command has written since a moment. Ids that it gave out since then are not given out again.
     pub(crate) fn restore(&mut self, savepoint: Savepoint) {
         self.overlay.restore(&savepoint.overlay);
+        self.markers.forget();
         self.effects.truncate(savepoint.effects);
         self.notes.unnamed = None;
         self.told.truncate(savepoint.told);
@@ -438,7 +451,7 @@ impl<'a> View<'a> {
     /// is gone, is stale: only the entry goes.
     pub(crate) fn expire(&mut self, expire_ms: u64, meta_key: &Bytes) -> Result<bool, Failure> {
         self.select(record::database(meta_key).unwrap_or_default());
-        match self.load_stored_at(meta_key)? {
+        match self.load_local(meta_key)? {
             Some(record) if record.expire_ms == Some(expire_ms) => {
                 self.release(meta_key, &record.body)?;
                 self.remove_record(meta_key.clone(), &record)?;
@@ -460,6 +473,7 @@ impl<'a> View<'a> {
     pub(crate) fn reclaim(&mut self, due_ms: u64, prefix: Prefix, records: u64, left: &mut Budget) -> Result<bool, Failure> {
         let (from, to) = (prefix.key(&[]), prefix.end());
         let (mut keys, mut is_whole) = (Vec::new(), true);
+        self.remove_summaries(Family::Data, (&from, &to), limits::SUMMARIES_REMOVED_BY_KEY_MAX)?;
         if records > limits::RECLAIMED_BY_KEY_MAX {
             left.take(limits::RANGE_COST, 0);
             self.write(Effect::DeleteRange { family: Family::Data, from, to })?;
@@ -550,7 +564,7 @@ impl<'a> View<'a> {
         let Some(id) = body.id() else { return Ok(()) };
         let prefix = Prefix::new(meta_key, id);
         let records = match body {
-            Body::Chunks(chunks) if chunks.count() <= limits::CHUNKS_AT_ONCE => {
+            Body::Chunks(chunks) if chunks.count() <= limits::CHUNKS_AT_ONCE && !self.has_slabs(prefix)? => {
                 return (0..chunks.count()).try_for_each(|number| self.delete_chunk(prefix, number));
             }
             Body::Chunks(chunks) => chunks.count(),
@@ -567,8 +581,14 @@ impl<'a> View<'a> {
         Hlc::from_u64(self.hlc.as_u64() + self.ids - 1)
     }
 
-    /// Adds an effect. The limit is checked here, and not once all effects are there, so that it bounds memory and time, too.
+    /// Adds an effect, unless it meets a row that lives in a slab.
     fn write(&mut self, effect: Effect) -> Result<(), Failure> {
+        self.prepare_slabs_for(&effect)?;
+        self.write_local(effect)
+    }
+
+    /// Adds an effect. The limit is checked here, and not once all effects are there, so that it bounds memory and time, too.
+    fn write_local(&mut self, effect: Effect) -> Result<(), Failure> {
         let size = effect.size();
         self.effect_bytes += size;
         let is_too_much = match self.facts.staging {
@@ -587,7 +607,8 @@ impl<'a> View<'a> {
         Ok(())
     }
 
-    fn layered(&self) -> Layered<'_> {
+    /// The rows on the volume. [`View::rows`] also has those in slabs.
+    pub(crate) fn layered(&self) -> Layered<'_> {
         Layered { overlay: self.overlay, tablet: self.tablet }
     }
 

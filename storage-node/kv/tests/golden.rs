@@ -24,13 +24,15 @@
 //! ! resp3                                   replies from here on are shown as RESP3 encodes them (as resp2 for the other)
 //! ```
 //!
+//! Each script also runs with every row in a slab before each request, and must give the same replies.
+//!
 //! `UPDATE=1 cargo test -p strata-kv --test golden` records the replies anew; people read the difference.
 
 use bytes::{Bytes, BytesMut};
 use std::{fmt::Write, ops::ControlFlow, sync::Arc, time::Duration};
 use strata_base::{FeatureLevel, Hlc, SlotRange, StoreId};
 use strata_kv::{
-    Counts, Effect, ErrorReply, Facts, Family, Layout, Overlay, Protocol, Read, Reply, View, command,
+    Counts, Effect, ErrorReply, Facts, Failure, Family, Layout, Overlay, Protocol, Read, ReadError, Reply, View, command,
     connection::{
         pubsub::Kind,
         session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Port, Session, node_id},
@@ -39,8 +41,8 @@ use strata_kv::{
     format::record,
     limits,
     protocol::resp::RequestReader,
-    testing::{FixedNode, MapStore, answer},
-    upkeep::expiry,
+    testing::{FixedNode, MapBucket, MapStore, answer, step},
+    upkeep::{expiry, tiering},
 };
 
 /// A shard, a node and a connection as a script sees them.
@@ -56,6 +58,9 @@ struct Shard {
     effect_bytes_max: usize,
     script_steps_max: u64,
     layout: Layout,
+    /// Set where rows are made cold.
+    bucket: Option<MapBucket>,
+    thaws: usize,
 }
 
 /// Two nodes that lead, one that only follows.
@@ -101,6 +106,8 @@ impl Shard {
             effect_bytes_max: limits::EFFECT_BYTES_MAX,
             script_steps_max: u64::MAX,
             layout: Layout::default(),
+            bucket: None,
+            thaws: 0,
         }
     }
 
@@ -121,10 +128,32 @@ impl Shard {
                 Port::Plain => drop(call.split(|_| 0)?),
                 Port::Cluster => drop(call.slot()?),
             }
-            Ok(self.evaluate(|view| call.evaluate(view)))
+            Ok(if self.bucket.is_some() { self.evaluate_cold(call) } else { self.evaluate(|view| call.evaluate(view)) })
         });
         self.session = session;
         reply
+    }
+
+    fn evaluate_cold(&mut self, call: &command::Call) -> Reply {
+        self.directive(&["apply"]);
+        self.bucket.iter_mut().for_each(|bucket| bucket.make_all_cold(&mut self.tablet));
+        loop {
+            let before = self.hlc;
+            let wanted = match self.evaluate(|view| call.try_evaluate(view)) {
+                Ok(reply) => return reply,
+                Err(Failure::Read(ReadError::Frozen(wanted))) => wanted,
+                // It has had no effect.
+                Err(_) => {
+                    self.hlc = before;
+                    return self.evaluate(|view| call.evaluate(view));
+                }
+            };
+            (self.hlc, self.thaws) = (before, self.thaws + wanted.len());
+            for wanted in &wanted {
+                let frame = self.bucket.as_ref().expect("rows are cold").fetch(wanted);
+                step(&mut self.tablet, (before, Facts::default()), |view| tiering::thaw(view, wanted, &frame));
+            }
+        }
     }
 
     /// Runs a command of a round of its own.
@@ -325,4 +354,26 @@ fn run(script: &str) -> String {
 #[test]
 fn scripts_give_what_they_recorded() {
     strata_golden::check_scripts("testdata", run);
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the scripts are files")]
+fn scripts_give_the_same_replies_over_cold_rows() {
+    let (mut differences, mut thaws) = (Vec::new(), 0);
+    for path in strata_golden::files("testdata", ".txt") {
+        let (mut plain, mut cold) = (Shard::new(), Shard { bucket: Some(MapBucket::default()), ..Shard::new() });
+        for line in std::fs::read_to_string(&path).expect("it is a script").lines() {
+            if let Some(request) = line.strip_prefix("> ") {
+                let (expected, found) = (plain.request(request), cold.request(request));
+                differences.extend((found != expected).then(|| format!("{}: {request}\n{found}instead of\n{expected}", path.display())));
+            } else if let Some(directive) = line.strip_prefix("! ") {
+                [&mut plain, &mut cold]
+                    .into_iter()
+                    .for_each(|shard| drop(shard.directive(&directive.split_whitespace().collect::<Vec<_>>())));
+            }
+        }
+        thaws += cold.thaws;
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+    assert!(thaws > 1_000, "only {thaws} slabs were needed");
 }

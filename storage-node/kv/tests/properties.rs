@@ -12,7 +12,7 @@ use strata_kv::{
     Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View,
     command::{self, Run},
     format::{
-        cold::{Frame, Segment, Wanted},
+        cold::{Frame, Segment, Subject, Wanted},
         entry::Entry,
         record::{
             self, Body, Chunks, Collection, DATABASES, Due, Elements, Expiring, Head, Keyspace, Kind, Packed, Payload, Prefix, Record,
@@ -41,6 +41,8 @@ mod keyrange;
 mod mirror;
 #[path = "properties/sets.rs"]
 mod sets;
+#[path = "properties/slabs.rs"]
+mod slabs;
 #[path = "properties/sorted_sets.rs"]
 mod sorted_sets;
 #[path = "properties/stores.rs"]
@@ -256,8 +258,7 @@ impl Shard {
     }
 
     fn search(&self, unused_since_ms: u64, sparse: BTreeSet<u32>) -> Found {
-        let ((from, start, now_ms, number_min), sparse) = (Default::default(), Arc::new(sparse));
-        let search = Search { from, start, now_ms, unused_since_ms, bytes_max: 1_000, keys_max: 10, number_min, sparse };
+        let search = Search { unused_since_ms, bytes_max: 1_000, keys_max: 10, sparse: Arc::new(sparse), ..Search::default() };
         tiering::find(&self.tablet, &search).expect("a map is always readable")
     }
 
@@ -271,7 +272,7 @@ impl Shard {
         let mut uploaded = Vec::new();
         for (offset, tiering::Old { meta_key, record, frame }) in (0..).zip(found.old) {
             let stub = Stub { segment: number, offset, bytes: frame.len() as u32, crc32: crc32fast::hash(&frame) };
-            let wanted = Wanted { meta_key: meta_key.clone(), stub, segment: segment.clone() };
+            let wanted = Wanted { subject: Subject::Payload(meta_key.clone()), stub, segment: segment.clone() };
             self.frames.push((stub, Arc::new(wanted.open(frame).expect("it is what was written"))));
             uploaded.push(Uploaded { meta_key, record, stub });
         }

@@ -4,6 +4,8 @@
 mod removals;
 #[path = "sizes/shard.rs"]
 mod shard;
+#[path = "sizes/slabs.rs"]
+mod slabs;
 #[path = "sizes/staging.rs"]
 mod staging;
 #[path = "sizes/trim.rs"]

@@ -13,7 +13,7 @@ use crate::{
     protocol::slot,
 };
 use bytes::Bytes;
-use std::{fmt::Write, ops::ControlFlow};
+use std::fmt::Write;
 use strata_base::{SLOT_COUNT, SlotRange};
 
 /// The row of CLUSTER.
@@ -156,14 +156,8 @@ const HELP_LINES: &[&str] = &[
 /// Counts by walking: a slot of a large table holds a few thousand keys.
 fn count_keys(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let slot = crate::protocol::number::parse_integer(&arguments[2]).and_then(|slot| u16::try_from(slot).ok()).unwrap_or(SLOT_COUNT);
-    let mut count = 0;
-    if let Some(range) = SlotRange::new(slot, slot) {
-        view.scan_keys_in(&[], range, &mut |_, _| {
-            count += 1;
-            ControlFlow::Continue(())
-        })?;
-    }
-    Ok(Reply::Integer(count))
+    let count = SlotRange::new(slot, slot).map_or(Ok(0), |range| view.count_keys_in(range))?;
+    Ok(Reply::Integer(count as i64))
 }
 
 fn key_slot(arguments: &[Bytes], _: &mut Session, _: &dyn Node) -> Result<Reply, Failure> {

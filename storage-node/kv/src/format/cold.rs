@@ -6,8 +6,9 @@
 //! frame           version(1)=1 key_length(4) meta_key, then for each record under the payload's id: key_length(4) key value_length(4) value
 //! ```
 
-use super::record::Stub;
+use super::{record::Stub, slab};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use std::sync::Arc;
 use strata_base::Hlc;
 
 /// The version of frames and of what is known of segments.
@@ -18,11 +19,11 @@ pub const FRAME_BYTES_MAX: usize = crate::limits::STRING_BYTES_MAX + (128 << 10)
 
 pub(crate) const MINUTE_MILLIS: u64 = 60_000;
 
-/// All records of one payload.
+/// All records of one payload, or the rows of a [slab](super::slab). Cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Frame {
-    /// Keys without the payload's prefix, and values, in the order of keys.
-    records: Vec<(Bytes, Bytes)>,
+    /// Keys and values, in the order of keys. Those of a payload are without its prefix.
+    records: Arc<[(Bytes, Bytes)]>,
 }
 
 impl Frame {
@@ -31,21 +32,23 @@ impl Frame {
         if bytes.try_get_u8().ok()? != VERSION || take_part(&mut bytes)? != meta_key {
             return None;
         }
-        let mut records: Vec<(Bytes, Bytes)> = Vec::new();
-        while !bytes.is_empty() {
-            let record = (take_part(&mut bytes)?, take_part(&mut bytes)?);
-            if records.last().is_some_and(|(last, _)| *last >= record.0) {
-                return None;
-            }
-            records.push(record);
-        }
-        Some(Frame { records })
+        take_records(bytes)
     }
 
     /// The value of a record.
     pub fn get(&self, key: &[u8]) -> Option<&Bytes> {
+        self.find(key).map(|(_, value)| value)
+    }
+
+    /// The place of a record, and its value.
+    pub(crate) fn find(&self, key: &[u8]) -> Option<(usize, &Bytes)> {
         let place = self.records.binary_search_by(|(of, _)| of[..].cmp(key)).ok()?;
-        Some(&self.records[place].1)
+        Some((place, &self.records[place].1))
+    }
+
+    /// Its records, in order.
+    pub fn records(&self) -> &[(Bytes, Bytes)] {
+        &self.records
     }
 
     /// Keys and values, in order.
@@ -54,7 +57,19 @@ impl Frame {
     }
 }
 
-fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
+pub(super) fn take_records(mut bytes: Bytes) -> Option<Frame> {
+    let mut records: Vec<(Bytes, Bytes)> = Vec::new();
+    while !bytes.is_empty() {
+        let record = (take_part(&mut bytes)?, take_part(&mut bytes)?);
+        if records.last().is_some_and(|(last, _)| *last >= record.0) {
+            return None;
+        }
+        records.push(record);
+    }
+    Some(Frame { records: records.into() })
+}
+
+pub(super) fn take_part(bytes: &mut Bytes) -> Option<Bytes> {
     let length = bytes.try_get_u32().ok()? as usize;
     (length <= bytes.len()).then(|| bytes.split_to(length))
 }
@@ -112,21 +127,73 @@ impl Segment {
     }
 }
 
-/// A payload that a command needs from the bucket.
+/// A frame that a command needs from the bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wanted {
-    /// The key that it was frozen for.
-    pub meta_key: Bytes,
-    /// Where its frame lies.
+    /// What it holds.
+    pub subject: Subject,
+    /// Where it lies.
     pub stub: Stub,
     /// The segment.
     pub segment: Segment,
 }
 
+/// What a frame holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Subject {
+    /// The payload of this meta key.
+    Payload(Bytes),
+    /// Rows.
+    Slab(WantedRows),
+}
+
+/// The rows of a slab that somebody needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WantedRows {
+    /// The key of the slab's summary.
+    pub index_key: Bytes,
+    /// The size of all its rows.
+    pub rows_bytes: u32,
+    /// Those of the keys that were looked up. None for a scan, which needs every row.
+    pub fingerprints: Option<Vec<u32>>,
+}
+
 impl Wanted {
     /// The frame, if these bytes are those that were frozen.
     pub fn open(&self, bytes: Bytes) -> Option<Frame> {
-        if crc32fast::hash(&bytes) == self.stub.crc32 { Frame::decode(bytes, &self.meta_key) } else { None }
+        match &self.subject {
+            _ if crc32fast::hash(&bytes) != self.stub.crc32 => None,
+            Subject::Payload(meta_key) => Frame::decode(bytes, meta_key),
+            Subject::Slab(_) => slab::decode(&bytes),
+        }
+    }
+
+    /// Whether it is a slab.
+    pub fn is_slab(&self) -> bool {
+        matches!(self.subject, Subject::Slab(_))
+    }
+
+    /// The key of the record or summary that names the frame.
+    pub fn key(&self) -> &Bytes {
+        let (Subject::Payload(key) | Subject::Slab(WantedRows { index_key: key, .. })) = &self.subject;
+        key
+    }
+
+    /// The size of the frame's keys and values in memory.
+    pub fn open_bytes(&self) -> u32 {
+        if let Subject::Slab(rows) = &self.subject { rows.rows_bytes } else { self.stub.bytes }
+    }
+
+    /// Also asks for what somebody else wants of the same frame.
+    pub fn absorb(&mut self, other: &Wanted) {
+        if let (Subject::Slab(ours), Subject::Slab(theirs)) = (&mut self.subject, &other.subject) {
+            ours.fingerprints = ours.fingerprints.take().zip(theirs.fingerprints.as_ref()).map(|(mut ours, theirs)| {
+                ours.extend(theirs);
+                ours.sort_unstable();
+                ours.dedup();
+                ours
+            });
+        }
     }
 }
 

@@ -1,6 +1,9 @@
 //! Effects: what evaluation decided, as bytes.
 
-use crate::format::{change_stream::Note, record::Prefix};
+use crate::format::{
+    change_stream::Note,
+    record::{DATABASES, Prefix},
+};
 use bytes::Bytes;
 use strata_base::Hlc;
 
@@ -107,7 +110,7 @@ impl Effect {
         match self {
             Effect::Put { family: Family::Data, key, .. }
             | Effect::Delete { family: Family::Data, key }
-            | Effect::DeleteRange { family: Family::Data, from: key, .. } => Prefix::of(key),
+            | Effect::DeleteRange { family: Family::Data, from: key, .. } => Prefix::of(key).filter(|_| key[0] < DATABASES),
             _ => None,
         }
     }

@@ -15,7 +15,7 @@ pub enum ReadError {
     /// It takes longer than it may here: evaluate again where nobody waits for it.
     #[error("it takes too long")]
     Long,
-    /// One payload or more lie in the bucket: evaluate again once they were fetched.
+    /// Payloads or slabs lie in the bucket: evaluate again once they were fetched.
     #[error("the value lies in the object store")]
     Frozen(Vec<Wanted>),
     /// A file of the tablet is still in the bucket, and was asked for: evaluate again later.

@@ -63,8 +63,8 @@ mod streams;
 
 pub(crate) use keys::{
     CLIENTS_BEGIN, CLIENTS_END, EXPIRING_BEGIN, EXPIRING_END, LIBRARIES_BEGIN, LIBRARIES_END, NAMED_BEGIN, NAMED_END, SCORED_BEGIN,
-    SCORED_END, chunk_key, expiring_key, name_of, named_key, order_of, place_of_run, position_key, run_key, scored_key, shared_key,
-    split_expiring_key, split_position_key, split_scored_key,
+    SCORED_END, SLOT_BYTES, chunk_key, expiring_key, name_of, named_key, order_of, place_of_run, position_key, run_key, scored_key,
+    shared_key, split_expiring_key, split_position_key, split_scored_key,
 };
 pub use keys::{
     DATABASES, Due, Keyspace, Prefix, SEGMENTS_END, database, describe_key, due_key, library_key, meta_key, place, segment_key,
@@ -98,7 +98,7 @@ const STRING: u8 = 1;
 pub struct Record {
     /// The HLC of the last write to the key, elements included.
     pub hlc: Hlc,
-    /// When a read of it was last noted, in minutes since the Unix epoch: now and then, and only where the payload lies apart.
+    /// When a read of it was last noted, in minutes since the Unix epoch: now and then, and only where the value may move to the bucket.
     pub read_minute: Option<u32>,
     /// When the key expires, in milliseconds since the Unix epoch.
     pub expire_ms: Option<u64>,
@@ -127,7 +127,7 @@ pub enum Payload {
 }
 
 /// What stays of a payload that lies in a segment.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Stub {
     /// The segment's number.
     pub segment: u32,

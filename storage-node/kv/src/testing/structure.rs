@@ -1,12 +1,14 @@
 //! The structure check: whether the records of a tablet agree with each other, by the format that [`crate::format::record`] documents and by no code of any command.
 //! Property tests run it over models, and the simulation over every replica.
 
+use super::index::{check_index, cold_elements};
 use crate::{
-    AllCounts, StreamId,
+    AllCounts, Family, StreamId,
     format::{
         change_stream::State,
         cold::Segment,
         record::{self, Body, Chunks, Collection, DATABASES, Due, Elements, Kind, Prefix, Record, SideKind, SideRecord},
+        slab,
     },
 };
 use bytes::Bytes;
@@ -27,18 +29,24 @@ fn require(holds: bool, otherwise: &'static str) -> Verdict {
 pub fn check_structure([meta, data, due]: [Vec<(&[u8], &[u8])>; 3], counts: &AllCounts) -> Result<(), String> {
     let about = |key: &[u8], problem: &str| format!("{}: {problem}", key.escape_ascii());
     let mut payloads: BTreeMap<Prefix, Pairs<'_>> = BTreeMap::new();
+    let (index, data): (Pairs<'_>, Pairs<'_>) = data.into_iter().partition(|(key, _)| slab::split_index_key(key).is_some());
+    let summaries = check_index(&index, &meta)?;
     for (key, value) in data {
         let prefix = Prefix::of(key).ok_or_else(|| about(key, "it is no key of the data family"))?;
         payloads.entry(prefix).or_default().push((&key[prefix.key(&[]).len()..], value));
     }
-    let mut walk = Walk { payloads, due: due.into_iter().map(|(key, _)| key).collect(), ..Walk::default() };
+    let (cold, due) = (cold_elements(&summaries), due.into_iter().map(|(key, _)| key).collect());
+    let mut walk = Walk { payloads, cold, due, ..Walk::default() };
+    for summary in summaries.iter().filter(|summary| summary.family == Family::Meta) {
+        walk.counts.set(summary.last[0], walk.counts.of(summary.last[0]).changed_by(summary.live_rows() as i64, 0));
+    }
     for (key, value) in meta {
         walk.record(key, value).map_err(|problem| about(key, problem))?;
     }
     for key in std::mem::take(&mut walk.due) {
         walk.unclaimed_due(key).map_err(|problem| about(key, problem))?;
     }
-    match walk.payloads.keys().next() {
+    match walk.payloads.keys().chain(walk.cold.keys()).next() {
         Some(prefix) => Err(about(&prefix.key(&[]), "no record names this payload, and it is not being reclaimed")),
         None if walk.counts != *counts => Err(format!("the shard counts {counts:?} and holds {:?}", walk.counts)),
         None => Ok(()),
@@ -50,6 +58,8 @@ struct Walk<'a> {
     /// Payloads and due entries that nothing has claimed yet.
     payloads: BTreeMap<Prefix, Pairs<'a>>,
     due: BTreeSet<&'a [u8]>,
+    /// Likewise the numbers of rows that payloads have in slabs.
+    cold: BTreeMap<Prefix, u64>,
     claimed: BTreeSet<Prefix>,
     counts: AllCounts,
     /// A flush leaves the due entries before this time behind.
@@ -85,7 +95,12 @@ impl<'a> Walk<'a> {
             require(time_ms.is_none_or(|time_ms| self.due.remove(&record::due_key(time_ms, due)[..])), "it expires and has no due entry")?;
         }
         let apart = body.id().map(|id| self.claim(Prefix::new(key, id))).transpose()?;
+        let cold_rows = body.id().and_then(|id| self.cold.remove(&Prefix::new(key, id)));
         match (&body, apart) {
+            (Body::Collection(collection), Some(apart)) if cold_rows.is_some() => require(
+                collection.records().checked_sub(apart.len() as u64) == cold_rows,
+                "its local and cold rows are not as many as it says",
+            ),
             (Body::Chunks(chunks), Some(apart)) => check_chunks(chunks, &apart),
             (Body::Collection(collection), Some(apart)) => check_collection(collection, &apart),
             (Body::Collection(collection @ Collection { elements: Elements::Here(packed), .. }), None) => {
@@ -98,7 +113,10 @@ impl<'a> Walk<'a> {
 
     fn unclaimed_due(&mut self, key: &[u8]) -> Verdict {
         match record::split_due_key(key).ok_or("it is no key of the due family")?.1 {
-            Due::Payload(prefix) => self.claim(prefix).map(drop),
+            Due::Payload(prefix) => {
+                self.cold.remove(&prefix);
+                self.claim(prefix).map(drop)
+            }
             Due::Side(_) => Err("no side record expires at this time"),
             _ if number(&key[..8]) < self.horizon_ms => Ok(()),
             // FLUSHDB leaves the entries of its database behind while other databases have keys.

@@ -21,6 +21,7 @@ use crate::{
     Failure, ReadError, View,
     format::{
         change_stream::Role,
+        cold::Wanted,
         record::{self, Due, Prefix},
     },
     limits,
@@ -83,6 +84,8 @@ pub struct Step {
     pub next_due_ms: Option<u64>,
     /// The index is empty before this key now: the next step need not pass what was removed there.
     pub resume_at: Bytes,
+    /// The slabs that sweeps wait for. The host brings them home.
+    pub wanted: Vec<Wanted>,
 }
 
 impl Step {
@@ -140,7 +143,7 @@ pub fn remove_due(view: &mut View<'_>, work: Work) -> Result<Step, Failure> {
             result => result?,
         }
     }
-    Ok(step)
+    Ok(Step { wanted: std::mem::take(&mut view.awaited), ..step })
 }
 
 /// The due entries that the budget allows, in order, each with its time.

@@ -6,150 +6,43 @@
 //!                     thaw ◄── the frame ◄────────┘ evaluated again, with the frame beside the tablet
 //! ```
 //!
-//! - Only payloads that lie apart from their records move ([`Payload`]): a small value is as short as what would stay of it. The key stays, with its type, length and
-//!   expire time.
-//! - The leader runs [`freeze`], [`thaw`] and [`note_read`] as commands of its own, like [`crate::upkeep::expiry::remove_due`]. They change a key only if it is as it was
+//! - A payload that lies apart from its record moves as one frame ([`Payload`]). The key stays, with its type, length and expire time.
+//! - Where [rows move](Search::moves_rows), small records move into [slabs](slab). So do idle payloads that are too large for a frame, and the old
+//!   entries of streams: [`find`] chooses the rows, [`merge()`] makes the slabs, and [`move_out`] puts their summaries in place.
+//! - The leader runs [`freeze`], [`move_out`], [`thaw`] and [`note_read`] as commands of its own, like [`crate::upkeep::expiry::remove_due`]. They change a key only if it is as it was
 //!   when somebody looked, and leave its HLC alone: nobody who watches a key sees them.
 //! - Segments are never changed. What a [`Census`] finds no value of is detached; of one that is mostly garbage the rest moves into a new one.
 //! - A frame is named by exactly one record, that of the key which it was made for: RENAME and COPY bring a payload home.
 
 mod census;
+mod frames;
+mod merge;
+mod moves;
+mod pieces;
+mod search;
 mod wanted;
 
 pub use census::{Census, Live};
+pub use merge::{Run, merge};
+pub use moves::move_out;
+pub use pieces::Piece;
+pub use search::{Found, Old, Position, Search, SlabLayout, find, random_start};
 pub use wanted::{needed_by, wanted_by};
 
 use crate::{
-    AllCounts, Effect, Failure, Family, Read, ReadError, View, Visitor,
+    Effect, Failure, Family, Read, ReadError, View,
     format::{
-        cold::{FRAME_BYTES_MAX, Frame, MINUTE_MILLIS, Segment, VERSION, Wanted, minute_of, put_part, split_origin, used_ms},
-        record::{self, Body, Head, Keyspace, Payload, Prefix, Record, Stub},
+        cold::{Frame, MINUTE_MILLIS, Segment, Subject, Wanted, minute_of, split_origin},
+        record::{self, Payload, Record, Stub},
+        slab,
     },
 };
-use bytes::{BufMut, Bytes, BytesMut};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::ControlFlow,
-    sync::Arc,
-};
+use bytes::Bytes;
+use std::{collections::BTreeMap, ops::ControlFlow};
 use strata_base::{
-    Hlc, SlotRange,
+    Hlc,
     planted::{Mistake, planted},
 };
-
-/// What the records of a payload may take as effects, in bytes: what could not come home by one entry stays there.
-const THAWED_BYTES_MAX: usize = crate::limits::EFFECT_BYTES_MAX - (1 << 20);
-
-/// What each effect takes beside its key and value, in bytes, at most.
-const EFFECT_OVERHEAD: usize = 16;
-
-/// Where a look for old values begins, and how far it goes.
-#[derive(Clone, Debug)]
-pub struct Search {
-    /// The first meta key; empty: from the beginning of the slots.
-    pub from: Bytes,
-    /// Where the walk began. It wraps around at the end of the shard, and ends before this key.
-    pub start: Bytes,
-    /// The time now, in milliseconds since the Unix epoch.
-    pub now_ms: u64,
-    /// Values that were neither written nor read since are old, in milliseconds since the Unix epoch.
-    pub unused_since_ms: u64,
-    /// The look ends when [`Found::bytes`] reaches this.
-    pub bytes_max: usize,
-    /// Likewise after so many keys.
-    pub keys_max: usize,
-    /// The shard took all numbers of segments before this one, as far as whoever looks knows.
-    pub number_min: u32,
-    /// Segments that hold little that is still needed: it moves into the next one.
-    pub sparse: Arc<BTreeSet<u32>>,
-}
-
-/// What a look came to.
-#[derive(Clone, Debug, Default)]
-pub struct Found {
-    /// Old values, in the order of the walk.
-    pub old: Vec<Old>,
-    /// Values in sparse segments, in the order of the walk.
-    pub sparse: Vec<Uploaded>,
-    /// Where the next look begins; none at the end of the walk.
-    pub next: Option<Bytes>,
-    /// The shard's segments from [`Search::number_min`] on.
-    pub segments: BTreeMap<u32, Segment>,
-    /// The number of the next segment.
-    pub number: u32,
-    /// The number of keys that were passed.
-    pub keys: usize,
-    /// The size of the old and the sparse values, and of what was read of values that are too large to move.
-    pub bytes: usize,
-}
-
-/// A value that nobody used for long.
-#[derive(Clone, Debug)]
-pub struct Old {
-    /// Its key.
-    pub meta_key: Bytes,
-    /// Its record as it was read.
-    pub record: Record,
-    /// Its payload.
-    pub frame: Bytes,
-}
-
-/// A random place among the keys of a shard, for [`Search::start`]. Walks that are cut short by changes of leader thus reach all keys in the end.
-pub fn random_start(slots: SlotRange, counts: &AllCounts, mut draw: impl FnMut() -> u64) -> Bytes {
-    // A database is chosen by its number of keys.
-    let (nth_key, mut passed) = (draw() % counts.total().keys.max(1), 0);
-    let chosen = counts.iter().find(|(_, counts)| {
-        passed += counts.keys;
-        nth_key < passed
-    });
-    let slot = slots.first() + (draw() % (u64::from(slots.last() - slots.first()) + 1)) as u16;
-    Keyspace { database: chosen.map_or(0, |(database, _)| database), ..Keyspace::of(slots) }.place_bound(slot, draw() as u32)
-}
-
-/// Looks for old values in one moment of a tablet.
-pub fn find(moment: &dyn Read, search: &Search) -> Result<Found, ReadError> {
-    let segments = segments_from(moment, search.number_min)?;
-    let number = segments.last_key_value().map_or(search.number_min, |(number, _)| number + 1);
-    let mut found = Found { segments, number, ..Found::default() };
-    let [from, start] = [&search.from, &search.start].map(|key| (&key[..]).max(record::CLIENTS_BEGIN));
-    let ranges = if from < start { vec![(from, start)] } else { vec![(from, record::CLIENTS_END), (record::CLIENTS_BEGIN, start)] };
-    for (from, to) in ranges.into_iter().filter(|(from, to)| from < to) {
-        let mut passed = Ok(());
-        moment.scan(Family::Meta, from, to, &mut |meta_key, value| {
-            if found.keys == search.keys_max || found.bytes >= search.bytes_max {
-                found.next = Some(Bytes::copy_from_slice(meta_key));
-                return ControlFlow::Break(());
-            }
-            passed = found.pass(moment, search, meta_key, value);
-            if passed.is_err() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        })?;
-        passed?;
-        if found.next.is_some() {
-            break;
-        }
-    }
-    Ok(found)
-}
-
-impl Found {
-    fn pass(&mut self, moment: &dyn Read, search: &Search, meta_key: &[u8], value: &[u8]) -> Result<(), ReadError> {
-        self.keys += 1;
-        match old_value(moment, search, meta_key, value)? {
-            Look::Old(old) => {
-                self.bytes += old.frame.len();
-                self.old.push(*old);
-            }
-            Look::Frozen(stub) if search.sparse.contains(&stub.segment) => {
-                let record = Record::decode(meta_key, &Bytes::copy_from_slice(value))?;
-                self.bytes += stub.bytes as usize;
-                self.sparse.push(Uploaded { meta_key: Bytes::copy_from_slice(meta_key), record, stub });
-            }
-            Look::TooLarge(read) => self.bytes += read,
-            Look::Frozen(_) | Look::Other => {}
-        }
-        Ok(())
-    }
-}
 
 /// The rows of a shard's segments from a number on.
 fn segments_from(moment: &dyn Read, number_min: u32) -> Result<BTreeMap<u32, Segment>, ReadError> {
@@ -162,62 +55,6 @@ fn segments_from(moment: &dyn Read, number_min: u32) -> Result<BTreeMap<u32, Seg
         ControlFlow::Continue(())
     })?;
     failed.map_or(Ok(segments), Err)
-}
-
-enum Look {
-    Old(Box<Old>),
-    Frozen(Stub),
-    /// It stays; so many bytes were read to find that out.
-    TooLarge(usize),
-    Other,
-}
-
-fn old_value(moment: &dyn Read, search: &Search, meta_key: &[u8], value: &[u8]) -> Result<Look, ReadError> {
-    let head = Head::decode(meta_key, value)?;
-    let id = match head.payload {
-        None => return Ok(Look::Other),
-        Some(Payload::Frozen(stub)) => return Ok(Look::Frozen(stub)),
-        Some(Payload::Under(id)) => id,
-    };
-    // Fields that expire are removed in their time, which needs them here.
-    if head.fields_due_ms.is_some() {
-        return Ok(Look::Other);
-    }
-    if used_ms(head.hlc, head.read_minute) >= search.unused_since_ms || head.is_expired_at(search.now_ms) {
-        return Ok(Look::Other);
-    }
-    let (prefix, mut frame) = (Prefix::new(meta_key, id), BytesMut::new());
-    frame.put_u8(VERSION);
-    put_part(&mut frame, meta_key);
-    let begin = prefix.key(&[]);
-    let (mut effect_bytes, mut is_too_large) = (0, false);
-    let record = Record::decode(meta_key, &Bytes::copy_from_slice(value))?;
-    visit_payload(moment, prefix, &record.body, &mut |key, value| {
-        put_part(&mut frame, &key[begin.len()..]);
-        put_part(&mut frame, value);
-        effect_bytes += EFFECT_OVERHEAD + key.len() + value.len();
-        is_too_large = frame.len() > FRAME_BYTES_MAX || effect_bytes > THAWED_BYTES_MAX;
-        if is_too_large { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    })?;
-    if is_too_large {
-        return Ok(Look::TooLarge(frame.len()));
-    }
-    Ok(Look::Old(Box::new(Old { meta_key: Bytes::copy_from_slice(meta_key), record, frame: frame.freeze() })))
-}
-
-/// Visits the records of a payload in order. The chunks of a short string are read by key: a scan seeks in every level of the store, and reads ahead.
-fn visit_payload(moment: &dyn Read, prefix: Prefix, body: &Body, visit: &mut Visitor<'_>) -> Result<(), ReadError> {
-    let count = match body {
-        Body::Chunks(chunks) if chunks.count() <= crate::limits::CHUNKS_AT_ONCE => chunks.count(),
-        _ => return moment.scan(Family::Data, &prefix.key(&[]), &prefix.end(), visit),
-    };
-    for number in 0..count {
-        let key = prefix.key(&record::chunk_key(number));
-        if moment.get(Family::Data, &key)?.is_some_and(|chunk| visit(&key, &chunk).is_break()) {
-            break;
-        }
-    }
-    Ok(())
 }
 
 /// A value whose frame lies in a segment.
@@ -238,28 +75,41 @@ impl Uploaded {
     }
 }
 
-/// Puts stubs in the place of payloads that lie in a segment, and of stubs that name an older one, but for keys that were written since; how many. None where the
-/// shard has given its number to another one, since each stub names its segment by that, or needs it no more.
+/// Puts stubs in the place of payloads that lie in a segment, and of stubs that name an older one, but for keys that were written since; how many.
 pub fn freeze(view: &mut View<'_>, number: u32, segment: &Segment, values: &[Uploaded]) -> Result<usize, Failure> {
+    with_segment(view, number, segment, |view| {
+        let mut frozen = 0;
+        for Uploaded { meta_key, record, stub } in values {
+            if view.load_local(meta_key)?.as_ref() == Some(record) || planted(Mistake::FrozenOverWrite) {
+                let body = record.body.clone().moved_to(Payload::Frozen(*stub));
+                view.amend(meta_key, Record { body, ..record.clone() })?;
+                frozen += 1;
+            }
+        }
+        Ok(frozen)
+    })
+}
+
+/// Lets `attach` write stubs of a segment, and returns how many it says. None where the shard has given the segment's number to another one,
+/// since each stub names its segment by that, or needs it no more.
+fn with_segment(
+    view: &mut View<'_>,
+    number: u32,
+    segment: &Segment,
+    attach: impl FnOnce(&mut View<'_>) -> Result<usize, Failure>,
+) -> Result<usize, Failure> {
     let is_open = |known: &Segment| known.object == segment.object && known.detached == Hlc::ZERO;
     let known = view.segment(number)?;
     if !known.as_ref().is_none_or(is_open) && !planted(Mistake::SegmentNumberReused) {
         return Ok(0);
     }
-    let mut frozen = 0;
-    for Uploaded { meta_key, record, stub } in values {
-        if view.stored(meta_key)?.as_ref() == Some(record) || planted(Mistake::FrozenOverWrite) {
-            let body = record.body.clone().moved_to(Payload::Frozen(*stub));
-            view.amend(meta_key, Record { body, ..record.clone() })?;
-            frozen += 1;
-        }
-    }
-    if frozen > 0 {
+    let count = attach(view)?;
+    if count > 0 {
         // Backups need the time of the first stub, and `detach` needs a row that changes with every round.
         let attached = known.map_or(view.hlc(), |known| known.attached.next(0));
         view.put_segment(number, &Segment { attached, ..segment.clone() })?;
     }
-    Ok(frozen)
+    Ok(count)
 }
 
 /// Notes that a shard needs segments no more, each with its row in a [`Census`] that met none of its values. A key never
@@ -283,31 +133,47 @@ pub fn forget(view: &mut View<'_>, removed: &[(u32, Segment)]) -> Result<(), Fai
     Ok(())
 }
 
-/// Brings a payload home, if its key still needs it; whether it does.
+/// Brings home what a command in the queue waits for, if the shard still needs the frame; whether it does.
+///
+/// A slab of elements comes whole: whoever changes a collection is likely to go on with their neighbours.
 pub fn thaw(view: &mut View<'_>, wanted: &Wanted, frame: &Frame) -> Result<bool, Failure> {
-    let Some(record) = frozen_record(view, wanted)? else { return Ok(false) };
-    let id = view.write_payload(&wanted.meta_key, frame)?;
+    let meta_key = match &wanted.subject {
+        Subject::Payload(meta_key) => meta_key,
+        Subject::Slab(rows) => {
+            let is_whole = matches!(slab::split_index_key(&rows.index_key), Some((Family::Data, _)));
+            return moves::bring_home(view, (wanted.stub, rows), frame, is_whole);
+        }
+    };
+    let Some(record) = frozen_record(view, meta_key, wanted.stub)? else { return Ok(false) };
+    let id = view.write_payload(meta_key, frame)?;
     let (body, read_minute) = (record.body.clone().moved_to(Payload::Under(id)), Some(minute_of(view.now_ms())));
-    view.amend(&wanted.meta_key, Record { body, read_minute, ..record })?;
+    view.amend(meta_key, Record { body, read_minute, ..record })?;
     Ok(true)
 }
 
-/// A payload was read from the bucket. The first time is noted, and the next one since `since_ms`, in milliseconds since the Unix epoch, brings it home.
+/// A client has read a frame from the bucket. Rows that it has looked up come home, and those of a scan do not.
+///
+/// Of a payload the first read is noted, and the next one since `since_ms`, in milliseconds since the Unix epoch, brings it home.
 pub fn note_read(view: &mut View<'_>, wanted: &Wanted, frame: &Frame, since_ms: u64) -> Result<(), Failure> {
-    let Some(record) = frozen_record(view, wanted)? else { return Ok(()) };
+    let meta_key = match &wanted.subject {
+        Subject::Payload(meta_key) => meta_key,
+        Subject::Slab(rows) if rows.fingerprints.is_none() => return Ok(()),
+        Subject::Slab(rows) => return moves::bring_home(view, (wanted.stub, rows), frame, false).map(drop),
+    };
+    let Some(record) = frozen_record(view, meta_key, wanted.stub)? else { return Ok(()) };
     let is_used = record.read_minute.is_some_and(|minute| (u64::from(minute) + 1) * MINUTE_MILLIS > since_ms);
     if is_used {
         return thaw(view, wanted, frame).map(drop);
     }
-    view.amend(&wanted.meta_key, Record { read_minute: Some(minute_of(view.now_ms())), ..record })
+    view.amend(meta_key, Record { read_minute: Some(minute_of(view.now_ms())), ..record })
 }
 
 /// Notes that values on the disk are read, so that they do not count as old.
 pub fn note_uses(view: &mut View<'_>, meta_keys: &[Bytes]) -> Result<(), Failure> {
     let minute = Some(minute_of(view.now_ms()));
     for meta_key in meta_keys {
-        let record = view.stored(meta_key)?;
-        let is_local = |record: &Record| matches!(record.body.payload(), Some(Payload::Under(_)));
+        let record = view.load_local(meta_key)?;
+        let is_local = |record: &Record| !matches!(record.body.payload(), Some(Payload::Frozen(_)));
         if let Some(record) = record.filter(|record| is_local(record) && record.read_minute < minute) {
             view.amend(meta_key, Record { read_minute: minute, ..record })?;
         }
@@ -316,9 +182,8 @@ pub fn note_uses(view: &mut View<'_>, meta_keys: &[Bytes]) -> Result<(), Failure
 }
 
 /// The record of a key, if its payload still lies there.
-fn frozen_record(view: &mut View<'_>, wanted: &Wanted) -> Result<Option<Record>, Failure> {
-    let record = view.stored(&wanted.meta_key)?;
-    Ok(record.filter(|record| record.body.payload() == Some(Payload::Frozen(wanted.stub))))
+fn frozen_record(view: &mut View<'_>, meta_key: &Bytes, stub: Stub) -> Result<Option<Record>, Failure> {
+    Ok(view.load_local(meta_key)?.filter(|record| record.body.payload() == Some(Payload::Frozen(stub))))
 }
 
 /// What makes the segments of a restored shard findable from an archive elsewhere: those that lie in the archive that it was restored from are named with that
@@ -349,9 +214,12 @@ mod tests {
     use crate::{
         Facts, Overlay,
         command::{self, Call},
+        format::record::Keyspace,
         testing::MapStore,
         view::random::Stream,
     };
+    use std::collections::BTreeSet;
+    use strata_base::SlotRange;
 
     const HOUR_MS: u64 = 3_600_000;
 
@@ -382,10 +250,9 @@ mod tests {
         let (mut firsts, mut orders) = (BTreeSet::new(), BTreeSet::new());
         for keys_max in (1..=40).cycle().take(400) {
             let (start, mut passed) = (random_start(SlotRange::ALL, &store.counts, || rng.next()), Vec::new());
-            let mut next = Some(start.clone());
+            let mut next = Some(Position::at(start.clone()));
             while let Some(from) = next {
-                let (start, now_ms, number_min, sparse) = (start.clone(), 0, 0, Arc::default());
-                let search = Search { from, start, now_ms, unused_since_ms: u64::MAX, bytes_max: usize::MAX, keys_max, number_min, sparse };
+                let search = Search { from, start: start.clone(), keys_max, ..Search::default() };
                 let found = find(&store, &search).expect("a map is always readable");
                 passed.extend(found.old.into_iter().map(|old| old.meta_key));
                 next = found.next;
@@ -412,17 +279,7 @@ mod tests {
     fn a_value_that_is_read_is_not_old() {
         let (mut store, long) = (MapStore::default(), "v".repeat(5_000));
         let old = |store: &MapStore, since_hour: u64| {
-            let (from, now_ms, number_min) = (Bytes::new(), 99 * HOUR_MS, 0);
-            let search = Search {
-                start: from.clone(),
-                from,
-                now_ms,
-                unused_since_ms: since_hour * HOUR_MS,
-                bytes_max: 1 << 20,
-                keys_max: 9,
-                number_min,
-                sparse: Arc::default(),
-            };
+            let search = Search { now_ms: 99 * HOUR_MS, unused_since_ms: since_hour * HOUR_MS, ..Search::default() };
             find(store, &search).expect("a map is always readable").old.len()
         };
         at(&mut store, 1, |view| call(&["SET", "long", &long]).evaluate(view));

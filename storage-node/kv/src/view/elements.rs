@@ -2,7 +2,7 @@
 
 use super::{View, runs::Unsettled};
 use crate::{
-    Effect, ErrorReply, Failure, Family, Read,
+    Effect, ErrorReply, Failure, Family, Read, ReadError,
     format::record::{Body, Collection, Elements, Kind, Packed, Payload, Prefix, Record},
 };
 use bytes::Bytes;
@@ -108,7 +108,7 @@ impl View<'_> {
         if members.is_new {
             return Ok(self.overlay.proposed(Family::Data, &encoded).flatten().cloned());
         }
-        Ok(self.layered().get(Family::Data, &encoded)?)
+        Ok(self.rows().get(Family::Data, &encoded)?)
     }
 
     /// Writes an element, which others follow under an id once they are too many for a record.
@@ -207,6 +207,13 @@ impl View<'_> {
         self.put_members(key, &copy)
     }
 
+    /// The prefix of a collection's payload, if rows of it live in slabs.
+    pub(super) fn prefix_with_slabs(&self, members: &Members) -> Result<Option<Prefix>, ReadError> {
+        let Elements::Apart(Payload::Under(id)) = members.state.elements else { return Ok(None) };
+        let prefix = Prefix::new(&members.meta_key, id);
+        Ok(self.has_slabs(prefix)?.then_some(prefix))
+    }
+
     /// Visits the elements `from <= key < to` in order, until the visitor breaks.
     pub(super) fn scan_elements(&self, members: &Members, from: &[u8], to: &[u8], visit: &mut ElementVisitor<'_>) -> Result<(), Failure> {
         match &members.state.elements {
@@ -223,7 +230,7 @@ impl View<'_> {
             Elements::Apart(Payload::Under(id)) => {
                 let prefix = Prefix::new(&members.meta_key, *id);
                 let head = prefix.key(&[]).len();
-                self.layered().scan(Family::Data, &prefix.key(from), &prefix.key(to), &mut |key, value| visit(&key[head..], value))?;
+                self.rows().scan(Family::Data, &prefix.key(from), &prefix.key(to), &mut |key, value| visit(&key[head..], value))?;
             }
         }
         Ok(())
@@ -251,7 +258,7 @@ impl View<'_> {
             Elements::Apart(Payload::Under(id)) => {
                 let prefix = Prefix::new(&members.meta_key, *id);
                 let head = prefix.key(&[]).len();
-                self.layered().scan_back(Family::Data, &prefix.key(from), &prefix.key(to), &mut |key, value| visit(&key[head..], value))?;
+                self.rows().scan_back(Family::Data, &prefix.key(from), &prefix.key(to), &mut |key, value| visit(&key[head..], value))?;
             }
         }
         Ok(())

@@ -54,7 +54,7 @@ impl View<'_> {
     pub(crate) fn expire_fields(&mut self, due_ms: u64, meta_key: &Bytes, left: &mut Budget) -> Result<Option<Option<u64>>, Failure> {
         self.select(record::database(meta_key).unwrap_or_default());
         let key = record::user_key(meta_key).map(Bytes::copy_from_slice).unwrap_or_default();
-        let record = self.load_stored_at(meta_key)?.filter(|record| record.body.fields_due_ms() == Some(due_ms));
+        let record = self.load_local(meta_key)?.filter(|record| record.body.fields_due_ms() == Some(due_ms));
         let Some((members, record)) = record.and_then(|record| self.members(&key, &record).zip(Some(record))) else {
             self.write(Effect::Delete { family: Family::Due, key: record::due_key(due_ms, Due::Fields(meta_key)) })?;
             return Ok(None);

@@ -51,6 +51,8 @@ pub struct Facts {
     pub is_prefetch: bool,
     /// Who reads a value that lies apart and was last used before this time is to say so ([`Evaluation::used`]), in milliseconds since the Unix epoch; 0: nobody is.
     pub unused_before_ms: u64,
+    /// Likewise for a value inside its record, where such records move into slabs. No later than `unused_before_ms`.
+    pub inline_unused_before_ms: u64,
 }
 
 /// Which values lie in their records, and how larger ones are cut. A record says how it was written, so this may change at any time.
@@ -95,6 +97,7 @@ impl Default for Facts {
             script_clock: None,
             is_prefetch: false,
             unused_before_ms: 0,
+            inline_unused_before_ms: 0,
         }
     }
 }

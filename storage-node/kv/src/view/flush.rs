@@ -2,10 +2,10 @@
 
 use super::View;
 use crate::{
-    Counts, Effect, Failure, Family,
+    Counts, Effect, Failure, Family, Read, ReadError,
     format::{
         change_stream::NoteKind,
-        record::{self, DATABASES},
+        record::{self, DATABASES, Head},
     },
 };
 use bytes::Bytes;
@@ -30,15 +30,9 @@ impl View<'_> {
         }
         for selected in database.map_or(0..DATABASES, |database| database..database + 1) {
             self.select(selected);
-            let ((from, to), mut counts, mut next) = (self.keyspace.slot_bounds(slots), Counts::default(), None);
-            self.scan_keys_between((&from, &to), false, &mut |meta_key, head| {
-                if counts.keys == keys_max {
-                    next = Some(Bytes::copy_from_slice(meta_key));
-                    return ControlFlow::Break(());
-                }
-                counts = counts.changed_by(1, head.is_none_or(|head| head.expire_ms.is_some()).into());
-                ControlFlow::Continue(())
-            })?;
+            let (from, to) = self.keyspace.slot_bounds(slots);
+            let (keys, next) = self.rows().count(Family::Meta, (&from, &to), keys_max)?;
+            let counts = Counts { keys, expires: self.count_expiring((&from, next.as_ref().unwrap_or(&to)))? };
             keys_max -= counts.keys;
             if let Some(next) = next {
                 // The payloads of a slot are not in the order of their keys, so they go with its last key.
@@ -49,6 +43,16 @@ impl View<'_> {
             }
         }
         self.note_flush(database, slots).map(|()| true)
+    }
+
+    /// How many records of a range have an expire time. None of those lives in a slab.
+    fn count_expiring(&self, (from, to): (&[u8], &[u8])) -> Result<u64, ReadError> {
+        let mut count = Ok(0);
+        self.layered().scan(Family::Meta, from, to, &mut |meta_key, value| {
+            count = count.clone().and_then(|count| Ok(count + u64::from(Head::decode(meta_key, value)?.expire_ms.is_some())));
+            ControlFlow::Continue(())
+        })?;
+        count
     }
 
     fn note_flush(&mut self, database: Option<u8>, slots: SlotRange) -> Result<(), Failure> {

@@ -4,7 +4,7 @@ use super::View;
 use crate::{
     Effect, Failure, Family, Read, ReadError, Visitor,
     format::{
-        cold::{self, Frame, Segment, Wanted},
+        cold::{self, Frame, Segment, Subject, Wanted},
         record::{self, Payload, Prefix, Record, Stub},
     },
 };
@@ -23,29 +23,22 @@ impl View<'_> {
         }
         let corrupt = |reason| ReadError::Corrupt { key: meta_key.to_vec(), reason };
         let segment = self.segment(stub.segment)?.ok_or_else(|| corrupt("its value lies in a segment that the shard does not know"))?;
-        Err(ReadError::Frozen(vec![Wanted { meta_key: meta_key.clone(), stub, segment }]))
+        Err(ReadError::Frozen(vec![Wanted { subject: Subject::Payload(meta_key.clone()), stub, segment }]))
     }
 
     /// Remembers that the record read last is used, where it may count as old soon.
     pub(super) fn note_use(&mut self, record: &Record) {
         const USED_MAX: usize = 64;
-        let is_old = matches!(record.body.payload(), Some(Payload::Under(_)))
-            && cold::used_ms(record.hlc, record.read_minute) < self.facts.unused_before_ms;
-        if is_old
+        let unused_before_ms = match record.body.payload() {
+            Some(Payload::Under(_)) => self.facts.unused_before_ms,
+            None if record.expire_ms.is_none() => self.facts.inline_unused_before_ms,
+            None | Some(Payload::Frozen(_)) => 0,
+        };
+        if cold::used_ms(record.hlc, record.read_minute) < unused_before_ms
             && self.used.len() < USED_MAX
             && let Some((meta_key, _)) = &self.last
         {
             self.used.push(meta_key.clone());
-        }
-    }
-
-    /// What a key needs from the bucket, where that was not fetched yet.
-    pub(crate) fn wanted(&mut self, key: &[u8]) -> Result<Option<Wanted>, ReadError> {
-        let record = self.load_stored(key)?.filter(|record| self.is_visible(record));
-        let Some(Payload::Frozen(stub)) = record.and_then(|record| record.body.payload()) else { return Ok(None) };
-        match self.frame(&self.locate(key), stub) {
-            Err(ReadError::Frozen(mut wanted)) => Ok(wanted.pop()),
-            found => found.map(|_| None),
         }
     }
 
@@ -59,11 +52,6 @@ impl View<'_> {
         Ok(id)
     }
 
-    /// The record of a key as it is stored, expired or not.
-    pub(crate) fn stored(&mut self, meta_key: &Bytes) -> Result<Option<Record>, ReadError> {
-        self.load_stored_at(meta_key)
-    }
-
     /// Writes the record of a key whose value stays what it is: where its payload lies has changed, or a read was noted. It is no write of the key.
     pub(crate) fn amend(&mut self, meta_key: &Bytes, record: Record) -> Result<(), Failure> {
         let key = record::user_key(meta_key).map(Bytes::copy_from_slice).unwrap_or_default();
@@ -75,9 +63,7 @@ impl View<'_> {
 
     /// What is known of a segment, if the shard has one of this number.
     pub(crate) fn segment(&self, number: u32) -> Result<Option<Segment>, ReadError> {
-        let key = record::segment_key(number);
-        let corrupt = || ReadError::Corrupt { key: key.to_vec(), reason: "the segment does not decode" };
-        self.layered().get(Family::Meta, &key)?.map(|row| Segment::decode(&row).ok_or_else(corrupt)).transpose()
+        segment_of(&self.layered(), number)
     }
 
     /// Forgets a segment.
@@ -91,7 +77,13 @@ impl View<'_> {
     }
 }
 
-/// A tablet, and payloads that were fetched.
+pub(super) fn segment_of(local: &dyn Read, number: u32) -> Result<Option<Segment>, ReadError> {
+    let key = record::segment_key(number);
+    let corrupt = || ReadError::Corrupt { key: key.to_vec(), reason: "the segment does not decode" };
+    local.get(Family::Meta, &key)?.map(|row| Segment::decode(&row).ok_or_else(corrupt)).transpose()
+}
+
+/// A tablet, and payloads and slabs that were fetched.
 pub struct WithFrames<'a> {
     /// The tablet.
     pub tablet: &'a dyn Read,

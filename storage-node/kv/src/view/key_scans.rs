@@ -8,13 +8,14 @@ use strata_base::SlotRange;
 impl View<'_> {
     /// Visits the meta records of the selected database in the order of their encoded keys, from `from`, until the visitor breaks.
     pub fn scan_keys(&mut self, from: &[u8], visit: &mut KeyVisitor<'_>) -> Result<(), Failure> {
-        self.scan_keys_in(from, self.facts.slots, visit)
+        let (first, end) = self.keyspace.slot_bounds(self.facts.slots);
+        self.scan_keys_between((from.max(&first), &end), false, visit)
     }
 
-    /// Visits the meta records of a range of slots in the order of their encoded keys, from `from`, until the visitor breaks.
-    pub fn scan_keys_in(&mut self, from: &[u8], slots: SlotRange, visit: &mut KeyVisitor<'_>) -> Result<(), Failure> {
+    /// The number of keys of the selected database in a range of slots, expired or not. It needs no slab.
+    pub(crate) fn count_keys_in(&self, slots: SlotRange) -> Result<u64, Failure> {
         let (first, end) = self.keyspace.slot_bounds(slots);
-        self.scan_keys_between((from.max(&first), &end), false, visit)
+        Ok(self.rows().count(Family::Meta, (&first, &end), u64::MAX)?.0)
     }
 
     /// Visits the meta records from one encoded key to before another, in either direction, until the visitor breaks.
@@ -27,7 +28,7 @@ impl View<'_> {
         let scan = if is_reversed { Read::scan_back } else { Read::scan };
         let (mut failed, mut saw_tick) = (None, false);
         let (now_ms, applied_ms) = (self.now_ms(), self.facts.applied.millis());
-        scan(&self.layered(), Family::Meta, from, to, &mut |encoded, value| match Head::decode(encoded, value) {
+        scan(&self.rows(), Family::Meta, from, to, &mut |encoded, value| match Head::decode(encoded, value) {
             Ok(head) if head.is_expired_at(now_ms) => {
                 saw_tick |= !head.is_expired_at(applied_ms);
                 visit(encoded, None)

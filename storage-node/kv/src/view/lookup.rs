@@ -27,9 +27,17 @@ impl View<'_> {
         {
             return Ok(record.clone());
         }
-        let value = self.layered().get(Family::Meta, meta_key)?;
+        let value = self.rows().get(Family::Meta, meta_key)?;
         let record = value.map(|value| Record::decode(meta_key, &value)).transpose()?;
         (self.last, self.is_last_counted) = (Some((meta_key.clone(), record.clone())), false);
+        Ok(record)
+    }
+
+    /// The record of a key if it is on the volume. Upkeep needs no other: a record in a slab names no payload, and nothing is due for it.
+    pub(crate) fn load_local(&mut self, meta_key: &Bytes) -> Result<Option<Record>, ReadError> {
+        let value = self.layered().get(Family::Meta, meta_key)?;
+        let record = value.map(|value| Record::decode(meta_key, &value)).transpose()?;
+        self.last = record.clone().map(|record| (meta_key.clone(), Some(record)));
         Ok(record)
     }
 }

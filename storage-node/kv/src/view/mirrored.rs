@@ -2,9 +2,9 @@
 //!
 //! Expired records count here, since the source may not have found them expired.
 
-use super::View;
+use super::{Gathered, View};
 use crate::{
-    Effect, ErrorReply, Failure, Family, ReadError,
+    Effect, ErrorReply, Failure, Family, Read,
     format::{
         change_stream::{Change, NoteKind},
         cold::Wanted,
@@ -54,22 +54,25 @@ impl View<'_> {
         Ok(true)
     }
 
-    /// Adds the cold values that later changes will need. One by one, a large batch could take so long that the first are cold again.
+    /// Adds what later changes will need from the bucket. One by one, a large batch could take so long that the first are cold again.
     pub(crate) fn add_wanted(&mut self, wanted: &mut Vec<Wanted>, later: &[Change]) -> Result<(), Failure> {
-        for change in later.iter().filter(|change| change.note.kind == NoteKind::Patch && !change.rows.is_empty()) {
-            if wanted.len() >= limits::MIRROR_THAWS_MAX {
+        let mut gathered = Gathered::default();
+        gathered.add(std::mem::take(wanted));
+        for change in later.iter().filter(|change| matches!(change.note.kind, NoteKind::Whole | NoteKind::Patch | NoteKind::Renamed)) {
+            if gathered.len() >= limits::MIRROR_THAWS_MAX {
                 break;
             }
-            let key = self.enter(&change.key)?;
-            if let Some(Payload::Frozen(stub)) = self.load_stored(key)?.and_then(|record| record.body.payload())
-                && wanted.iter().all(|known| known.stub != stub)
-            {
-                match self.frame(&change.key, stub) {
-                    Err(ReadError::Frozen(more)) => wanted.extend(more),
-                    fetched => drop(fetched?),
+            let (key, is_patch) = (self.enter(&change.key)?, change.note.kind == NoteKind::Patch && !change.rows.is_empty());
+            let Some(record) = self.gather_key(key, is_patch, &mut gathered)? else { continue };
+            let Some(id) = record.body.id().filter(|_| is_patch) else { continue };
+            for row in &change.rows {
+                if let (Effect::Put { key, .. } | Effect::Delete { key, .. }, ..limits::MIRROR_THAWS_MAX) = (row, gathered.len()) {
+                    let own = Prefix::new(&change.key, id).key(key.get(Prefix::BYTES..).ok_or(MALFORMED)?);
+                    gathered.catch(self.rows().get(Family::Data, &own))?;
                 }
             }
         }
+        *wanted = gathered.into();
         Ok(())
     }
 

@@ -28,8 +28,8 @@ impl View<'_> {
             return Ok(None);
         }
         match self.gather_elements(members, bytes_max) {
-            // It is not worth a wait for the disk.
-            Err(Failure::Read(ReadError::Cold | ReadError::Absent)) => Ok(None),
+            // It is not worth a wait for the disk or the bucket.
+            Err(Failure::Read(ReadError::Cold | ReadError::Absent | ReadError::Frozen(_))) => Ok(None),
             gathered => gathered,
         }
     }

@@ -2,7 +2,7 @@
 
 use super::View;
 use crate::{
-    Effect, ErrorReply, Failure, Family, Read,
+    Effect, ErrorReply, Failure, Family, Read, ReadError,
     format::record::{self, Due, SideKind, SideRecord},
     protocol::number,
 };
@@ -92,10 +92,12 @@ impl View<'_> {
         Ok((lock_key, lock))
     }
 
-    /// Reads what a write to this key reads first: its record, and its lock if there may be one.
+    /// Reads what a write to this key reads first: its record or summary, and its lock if there may be one.
     pub fn prefetch(&mut self, meta_key: &[u8]) -> Result<(), Failure> {
-        self.layered().get(Family::Meta, meta_key)?;
-        self.is_locked(meta_key).map(drop)
+        match self.rows().get(Family::Meta, meta_key) {
+            Ok(_) | Err(ReadError::Frozen(_)) => self.is_locked(meta_key).map(drop),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Refuses a client's write to a key whose lock it does not hold.

@@ -12,7 +12,8 @@ impl View<'_> {
     /// The bytes of a key's record and payload before compression. Those of a collection that lies apart follow from its first elements, up to `samples` of them: most
     /// lie in the order of hashes, so these are as good as any.
     pub(crate) fn stored_bytes(&self, key: &[u8], record: &Record, samples: u64) -> Result<u64, Failure> {
-        let own = (self.locate(key).len() + record.encode().len()) as u64;
+        // A read must not make a key look larger.
+        let own = (self.locate(key).len() + Record { read_minute: None, ..record.clone() }.encode().len()) as u64;
         let apart = match (record.body.payload(), &record.body) {
             (None, _) | (_, Body::String(_)) => 0,
             (Some(Payload::Frozen(stub)), _) => stub.bytes.into(),

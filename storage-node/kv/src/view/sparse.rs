@@ -91,7 +91,7 @@ impl View<'_> {
                 let prefix = Prefix::new(&self.locate(key), *id);
                 let [from, to] =
                     [range.start >> bits, range.end.div_ceil(1 << bits)].map(|number| prefix.key(&record::chunk_key(number as u64)));
-                self.layered().scan(Family::Data, &from, &to, &mut |key, chunk| visit_part(begin(key, *bits), chunk))?;
+                self.rows().scan(Family::Data, &from, &to, &mut |key, chunk| visit_part(begin(key, *bits), chunk))?;
             }
             Body::Chunks(Chunks { payload: Payload::Frozen(stub), bits, .. }) => {
                 let frame = self.frame(&self.locate(key), *stub)?;

@@ -3,10 +3,11 @@
 //! A sweep reads every row of its section, so it begins only when a quarter as many rows are stale as are not. Until then each read by name
 //! pays one more lookup.
 
-use super::{Members, View};
+use super::{Gathered, Members, View};
 use crate::{
-    Failure,
+    Failure, ReadError,
     format::record::{self, Body, Kind, NAMED_BEGIN, NAMED_END, PENDING_BEGIN, PENDING_END, Record, Stale, Sweep},
+    limits,
     view::Budget,
 };
 use bytes::Bytes;
@@ -50,7 +51,23 @@ impl Members {
 
 impl View<'_> {
     /// Takes one step of a sweep, within the budget. Returns when the next one is due, if the sweep goes on.
-    pub(super) fn sweep(&mut self, key: &[u8], record: Record, mut members: Members, left: &mut Budget) -> Result<Option<u64>, Failure> {
+    ///
+    /// A step that needs slabs asks for them and becomes due again later, so that other due work goes on.
+    pub(super) fn sweep(&mut self, key: &[u8], record: Record, members: Members, left: &mut Budget) -> Result<Option<u64>, Failure> {
+        let mut state = members.state.clone();
+        let wanted = match self.sweep_rows(key, record.clone(), members, left) {
+            Err(Failure::Read(ReadError::Frozen(wanted))) => wanted,
+            swept => return swept,
+        };
+        self.awaited.extend(wanted);
+        let due_ms = self.now_ms() + limits::SWEEP_PAUSE_MILLIS;
+        state.stale.iter_mut().filter_map(|stale| stale.sweep.as_mut()).for_each(|sweep| sweep.due_ms = due_ms);
+        self.put_record(key, Record { body: Body::Collection(state), ..record })?;
+        Ok(Some(due_ms))
+    }
+
+    /// Has no effect if it needs a slab.
+    fn sweep_rows(&mut self, key: &[u8], record: Record, mut members: Members, left: &mut Budget) -> Result<Option<u64>, Failure> {
         let (begin, end) = if members.kind() == Kind::Stream { (PENDING_BEGIN, PENDING_END) } else { (NAMED_BEGIN, NAMED_END) };
         let from = members.state.stale.as_mut().and_then(|stale| stale.sweep.take()).map(|sweep| sweep.from).unwrap_or_default();
         let (mut rows, mut next) = (Vec::new(), None);
@@ -64,11 +81,17 @@ impl View<'_> {
             rows.push((row.to_vec(), value.to_vec()));
             ControlFlow::Continue(())
         })?;
+        let (before, mut lacking) = (self.savepoint(), Gathered::default());
         for (row, value) in rows {
-            if self.is_stale(&members, &row, &value)? {
-                self.remove_element(&mut members, &row)?;
-                members.forget_stale_row();
+            match self.sweep_row(&mut members, &row, &value) {
+                Err(Failure::Read(ReadError::Frozen(wanted))) if lacking.len() < limits::SWEEP_SLABS_MAX => lacking.add(wanted),
+                Err(Failure::Read(ReadError::Frozen(_))) => break,
+                swept => swept?,
             }
+        }
+        if lacking.len() > 0 {
+            self.restore(before);
+            return Err(ReadError::Frozen(lacking.into()).into());
         }
         // Behind all that is due now, so that a long sweep does not keep keys from expiring.
         let due_ms = self.now_ms().saturating_sub(1);
@@ -81,6 +104,14 @@ impl View<'_> {
         // The value is the same, so this is no write of the key.
         self.put_record(key, Record { body, ..record })?;
         Ok(next_due_ms)
+    }
+
+    fn sweep_row(&mut self, members: &mut Members, row: &[u8], value: &[u8]) -> Result<(), Failure> {
+        if self.is_stale(members, row, value)? {
+            self.remove_element(members, row)?;
+            members.forget_stale_row();
+        }
+        Ok(())
     }
 
     fn is_stale(&self, members: &Members, row: &[u8], value: &[u8]) -> Result<bool, Failure> {

@@ -5,7 +5,7 @@
 
 use super::{Members, View, elements::ElementVisitor, hashes::PLAIN};
 use crate::{
-    ErrorReply, Failure, ReadError,
+    ErrorReply, Failure, Family, ReadError,
     format::record::{ENTRIES_END, Kind, StreamState, entry_key, id_of_key},
     limits,
     protocol::stream_id::StreamId,
@@ -153,6 +153,9 @@ impl View<'_> {
         if stream.state.stream.last <= last {
             return Ok(stream.len().min(limit));
         }
+        if let Some((count, _)) = self.count_by_summaries(stream, &entry_key(id), limit)? {
+            return Ok(count);
+        }
         let (mut before, mut after, mut before_from, mut after_from) = (0, 0, StreamId::ZERO, id);
         loop {
             let step = limits::RECLAIMED_BY_KEY_MAX.min(limit - before);
@@ -165,6 +168,15 @@ impl View<'_> {
                 None => return Ok((stream.len() - after).min(limit)),
             }
         }
+    }
+
+    /// Counts up to `count_max` entries before a key, and names the next one. None unless the stream has slabs, which this does not open
+    /// if it counts them whole.
+    fn count_by_summaries(&self, stream: &Members, to: &[u8], count_max: u64) -> Result<Option<(u64, Option<StreamId>)>, Failure> {
+        let Some(prefix) = self.prefix_with_slabs(stream)? else { return Ok(None) };
+        let (from, to) = (prefix.key(&entry_key(stream.state.stream.first)), prefix.key(to));
+        let (count, next) = self.rows().count(Family::Data, (&from, &to), count_max)?;
+        Ok(Some((count, next.and_then(|key| id_of_key(&key)))))
     }
 
     /// Adds up to `step` entries from one id to another to a count. Returns the id of the next one, if there are more.
@@ -201,7 +213,8 @@ impl View<'_> {
     /// Removes as many entries from the beginning; there are no fewer. [`View::put_members`] must follow.
     pub(crate) fn drop_entries(&mut self, stream: &mut Members, count: u64) -> Result<(), Failure> {
         let left = stream.len() - count;
-        if count > limits::RECLAIMED_BY_KEY_MAX {
+        // Entries in slabs would have to come home to be removed one by one.
+        if count > limits::RECLAIMED_BY_KEY_MAX || (count > self.removed_by_key_max() && self.prefix_with_slabs(stream)?.is_some()) {
             let first = self.first_after(stream, count)?;
             let end = if left == 0 { ENTRIES_END.to_vec() } else { entry_key(first) };
             self.remove_range(stream, &entry_key(stream.state.stream.first), &end)?;
@@ -217,6 +230,9 @@ impl View<'_> {
 
     /// The id of the entry that `count` others lie before; 0-0 where there is none. It is looked for from the nearer end.
     fn first_after(&self, stream: &Members, count: u64) -> Result<StreamId, Failure> {
+        if let Some((_, next)) = self.count_by_summaries(stream, ENTRIES_END, count)? {
+            return Ok(next.unwrap_or_default());
+        }
         let left = stream.len() - count;
         let (is_reversed, mut passed) = if left < count { (true, left) } else { (false, count + 1) };
         let mut found = StreamId::ZERO;

@@ -67,7 +67,7 @@ impl View<'_> {
     }
 
     fn chunk(&self, prefix: Prefix, number: u64) -> Result<Bytes, Failure> {
-        let chunk = self.layered().get(Family::Data, &prefix.key(&record::chunk_key(number)))?;
+        let chunk = self.rows().get(Family::Data, &prefix.key(&record::chunk_key(number)))?;
         Ok(chunk.unwrap_or_default())
     }
 

@@ -98,6 +98,40 @@ fn a_standby_equals_its_source_through_lost_batches_and_switchovers() {
 }
 
 #[test]
+fn a_standby_equals_its_source_while_both_move_rows_into_slabs() {
+    for seed in 0..6 {
+        let (of_source, of_standby) = [(0, 0), (3, 2)][seed as usize % 2];
+        let (mut source, mut standby) = (table(1, of_source, Primary), table(2, of_standby, Standby));
+        (source.seed, standby.seed) = (Some(seed), Some(seed));
+        let mut client = Client::new(seed, &source);
+        for _ in 0..200 {
+            [&mut source, &mut standby].into_iter().filter(|_| client.random.below(2) == 0).for_each(Table::make_all_cold);
+            let sent = [(); 4].map(|()| client.write(&mut source));
+            catch_up(&mut source, &mut standby);
+            assert_eq!(standby.contents(), source.contents(), "seed {seed}: {sent:?}");
+            assert_eq!(standby.ask("DBSIZE"), source.ask("DBSIZE"));
+        }
+        source.shards.iter().chain(&standby.shards).for_each(|(_, store)| assert_eq!(store.check_structure(), Ok(()), "seed {seed}"));
+    }
+}
+
+#[test]
+fn a_standby_asks_for_the_cold_records_of_a_batch_together() {
+    let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
+    let write = |source: &mut Table| (0..100).for_each(|nth| drop(source.ask(&format!("INCR key:{nth}"))));
+    write(&mut source);
+    catch_up(&mut source, &mut standby);
+    standby.make_all_cold();
+    write(&mut source);
+    let call = command::parse(read(&mut source, &mut standby).0[0].words()).expect("it is a call");
+    standby.evaluate(0, |view| {
+        let Err(Failure::Read(ReadError::Frozen(wanted))) = call.try_evaluate(view) else { panic!("the keys are cold") };
+        assert_eq!(wanted.len(), MIRROR_THAWS_MAX);
+        Reply::OK
+    });
+}
+
+#[test]
 fn many_small_values_have_an_event_each_and_reach_a_standby_at_once() {
     let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
     source.entry_bytes_max = 900_000;
@@ -250,9 +284,7 @@ fn a_batch_asks_for_its_cold_values_together() {
         |source: &mut Table, bytes| (0..200).for_each(|nth| drop(source.ask(&format!("RPUSH list:{} {}", nth / 2, "x".repeat(bytes)))));
     append(&mut source, 3_000);
     catch_up(&mut source, &mut standby);
-    let (from, start, now_ms, number_min, sparse) = Default::default();
-    let search = Search { from, start, now_ms, unused_since_ms: u64::MAX, bytes_max: 1 << 20, keys_max: 1_000, number_min, sparse };
-    let found = tiering::find(&standby.shards[0].1, &search).expect("a map is readable");
+    let found = tiering::find(&standby.shards[0].1, &Search::default()).expect("a map is readable");
     let (incarnation, shard, object, bytes, attached, detached, origin) = Default::default();
     let segment = Segment { incarnation, shard, object, bytes, attached, detached, origin };
     let stub = |offset| Stub { segment: found.number, offset, bytes: 1, crc32: 0 };

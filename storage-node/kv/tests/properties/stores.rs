@@ -27,6 +27,8 @@ fn a_change() -> impl Strategy<Value = Effect> {
 struct Failing {
     store: MapStore,
     left: std::cell::Cell<usize>,
+    /// How often the marker of slabs was read.
+    markers: std::cell::Cell<usize>,
 }
 
 impl Failing {
@@ -40,6 +42,7 @@ impl Failing {
 impl Read for Failing {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
         self.count()?;
+        self.markers.set(self.markers.get() + usize::from(key == strata_kv::format::slab::SHARD_MARKER));
         self.store.get(family, key)
     }
 
@@ -103,7 +106,7 @@ proptest! {
                 continue;
             }
             let hlc = Hlc::from_millis(1_700_000_000_000 + index);
-            let failing = Failing { store: store.clone(), left: reads.into() };
+            let failing = Failing { store: store.clone(), left: reads.into(), markers: 0.into() };
             let mut overlay = Overlay::default();
             let result = call.try_evaluate(&mut View::new(&failing, &mut overlay, hlc));
             let mut overlay = Overlay::default();
@@ -118,7 +121,7 @@ proptest! {
 
     #[test]
     fn most_commands_read_the_record_once(value in bytes()) {
-        let mut store = Failing { store: MapStore::default(), left: 0.into() };
+        let mut store = Failing { store: MapStore::default(), left: 0.into(), markers: 0.into() };
         let words = |words: &[&[u8]]| command::parse(words.iter().map(|word| Bytes::copy_from_slice(word)).collect()).expect("well formed");
         let calls = [
             (words(&[b"SET", b"key", &value]), 1),
@@ -149,15 +152,16 @@ proptest! {
             (words(&[b"SET", b"long", &value]), 1),
         ];
         for (index, (call, reads)) in calls.iter().enumerate() {
-            // A write also reads the horizon of locks, one row for the whole shard.
-store.left.set(*reads + if call.spec.is_write() { 1 } else { 0 });
+            // A write also reads the horizon of locks, one row for the whole shard. So is the marker of slabs, which any command may read once.
+            store.left.set(*reads + 1 + if call.spec.is_write() { 1 } else { 0 });
             let mut overlay = Overlay::default();
             let mut view = View::new(&store, &mut overlay, Hlc::from_millis(1_700_000_000_000 + index as u64));
             let reply = call.try_evaluate(&mut view);
             prop_assert!(reply.is_ok(), "{:?} read more than {reads} times: {reply:?}", call.arguments);
             let effects = view.finish().effects;
             effects.iter().for_each(|effect| store.store.apply(effect));
-            prop_assert_eq!(store.left.get(), 0, "{:?} read less than {} times", call.arguments, reads);
+            prop_assert_eq!(store.left.get() + store.markers.take(), 1, "{:?} did not read {} times", call.arguments, reads);
+            prop_assert!(index != 1 || store.left.get() == 1, "GET of a local key reads nothing else");
         }
     }
 }

@@ -5,17 +5,18 @@ use bytes::Bytes;
 use std::{collections::BTreeMap, ops::ControlFlow};
 use strata_base::{FeatureLevel, Hlc, SlotRange, StreamRole};
 use strata_kv::{
-    Effect, Facts, Family, Overlay, Read, Reply, View,
+    Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View,
     command::{self, Call, Run},
     format::{
         change_stream::{Change, changes_of},
         entry::Entry,
         record::{Body, Chunks, Collection, DATABASES, Elements, Keyspace, Payload, Prefix, Record},
     },
-    testing::MapStore,
+    testing::{MapBucket, MapStore, step},
     upkeep::{
         expiry,
         role::{Wanted, settle},
+        tiering,
     },
     view::staging::{self, Staging},
 };
@@ -35,6 +36,8 @@ pub struct Table {
     pub seed: Option<u64>,
     /// A write ends after so many of its entries.
     pub entries_max: usize,
+    /// One for each shard where rows move into slabs, and otherwise none.
+    pub buckets: Vec<MapBucket>,
     catalog_version: u64,
 }
 
@@ -50,6 +53,7 @@ impl Table {
             entry_bytes_max: 1 << 20,
             seed: None,
             entries_max: usize::MAX,
+            buckets: Vec::new(),
             catalog_version: 0,
         };
         table.declare(role);
@@ -96,12 +100,38 @@ impl Table {
         reply
     }
 
+    /// Evaluates a call, after the rows that it needs have come home.
+    fn answer(&mut self, shard: usize, call: &Call) -> Reply {
+        loop {
+            let mut wanted = Vec::new();
+            let reply = self.evaluate(shard, |view| match call.try_evaluate(view) {
+                Ok(reply) => reply,
+                Err(Failure::Reply(error)) => Reply::Error(error),
+                Err(Failure::Read(ReadError::Frozen(lacking))) => (wanted = lacking, Reply::Null).1,
+                Err(error) => panic!("a map is readable: {error}"),
+            });
+            if wanted.is_empty() {
+                return reply;
+            }
+            for wanted in &wanted {
+                let frame = self.buckets[shard].fetch(wanted);
+                self.hlc = self.hlc.next(0);
+                step(&mut self.shards[shard].1, (self.hlc, Facts::default()), |view| tiering::thaw(view, wanted, &frame));
+            }
+        }
+    }
+
+    pub fn make_all_cold(&mut self) {
+        self.buckets.resize(self.shards.len(), MapBucket::default());
+        self.shards.iter_mut().zip(&mut self.buckets).for_each(|((_, store), bucket)| bucket.make_all_cold(store));
+    }
+
     pub fn call(&mut self, call: &Call) -> Reply {
         let of_all = matches!(call.spec.run, Run::EveryShard { .. });
         let slot = call.slot().ok().flatten();
         let shards: Vec<_> =
             (0..self.shards.len()).filter(|at| of_all || slot.is_some_and(|slot| self.shards[*at].0.served().contains(slot))).collect();
-        let mut replies: Vec<_> = shards.into_iter().map(|shard| (Vec::new(), self.evaluate(shard, |view| call.evaluate(view)))).collect();
+        let mut replies: Vec<_> = shards.into_iter().map(|shard| (Vec::new(), self.answer(shard, call))).collect();
         if of_all { call.merge(replies) } else { replies.pop().map_or(Reply::Null, |(_, reply)| reply) }
     }
 
@@ -127,7 +157,9 @@ impl Table {
     /// Every key with its expire time, state and rows, without what each cluster chooses for itself.
     pub fn contents(&self) -> BTreeMap<Vec<u8>, (Option<u64>, Body, Rows)> {
         let mut contents = BTreeMap::new();
-        for (_, store) in &self.shards {
+        for (shard, (_, store)) in self.shards.iter().enumerate() {
+            let whole = self.buckets.get(shard).map(|bucket| store.without_slabs(bucket).expect("each row lives once"));
+            let store = whole.as_ref().unwrap_or(store);
             for (key, value) in scan(store, Family::Meta, &[], &[DATABASES], 0) {
                 let Record { expire_ms, mut body, .. } = Record::decode(&key, &value).expect("it decodes");
                 let prefix = body.id().map(|id| Prefix::new(&key, id));

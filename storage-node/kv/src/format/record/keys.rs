@@ -16,7 +16,7 @@ pub(crate) const CLIENTS_END: &[u8] = &[DATABASES];
 const PLACE_BYTES: usize = 7;
 
 /// Database and slot, which meta and data keys begin with.
-const SLOT_BYTES: usize = 3;
+pub(crate) const SLOT_BYTES: usize = 3;
 
 /// The section of chunks, of a list's elements by their positions, and of other elements by their names.
 const NAMED: u8 = 1;

@@ -9,6 +9,7 @@ use crate::{
         cold::Segment,
         record::{self, Head, Payload},
     },
+    view::index,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,17 +29,20 @@ pub struct Census {
     pub live: BTreeMap<u32, Live>,
 }
 
-/// Values that lie in the bucket, and that keys need.
+/// Values and slabs that lie in the bucket, and that keys need.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Live {
-    /// The keys.
+    /// Their number.
+    pub frames: u64,
+    /// The keys whose value is a frame, or whose record lives in a slab.
     pub keys: u64,
-    /// The size of the values, in bytes.
+    /// Their size, in bytes. A slab counts whole, whatever rows have left it.
     pub bytes: u64,
 }
 
 impl AddAssign for Live {
     fn add_assign(&mut self, other: Live) {
+        self.frames += other.frames;
         self.keys += other.keys;
         self.bytes += other.bytes;
     }
@@ -56,7 +60,7 @@ impl Census {
             match Head::decode(meta_key, value).map(|head| head.payload) {
                 _ if !is_wanted() => failed = Some(ReadError::Long),
                 Ok(Some(Payload::Frozen(stub))) => {
-                    *census.live.entry(stub.segment).or_default() += Live { keys: 1, bytes: stub.bytes.into() }
+                    *census.live.entry(stub.segment).or_default() += Live { frames: 1, keys: 1, bytes: stub.bytes.into() }
                 }
                 Ok(_) => {}
                 Err(error) => failed = Some(error),
@@ -64,7 +68,22 @@ impl Census {
             let ends_early = planted(Mistake::SegmentDetachedInUse) && !census.live.is_empty();
             if failed.is_some() || ends_early { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
-        failed.map_or(Ok(census), Err)
+        failed.map_or(Ok(()), Err)?;
+        if !planted(Mistake::CensusSkipsSlabs) {
+            census.count_slabs(snapshot, is_wanted)?;
+        }
+        Ok(census)
+    }
+
+    fn count_slabs(&mut self, snapshot: &dyn Read, is_wanted: impl Fn() -> bool) -> Result<(), ReadError> {
+        let mut is_whole = true;
+        index::scan_all(snapshot, &mut |summary| {
+            let keys = if summary.family == Family::Meta { summary.live_rows() as u64 } else { 0 };
+            *self.live.entry(summary.stub.segment).or_default() += Live { frames: 1, keys, bytes: summary.stub.bytes.into() };
+            is_whole = is_wanted();
+            if is_whole { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        })?;
+        if is_whole { Ok(()) } else { Err(ReadError::Long) }
     }
 
     /// The segments that the shard has not given up.

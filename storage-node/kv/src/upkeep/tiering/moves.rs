@@ -1,0 +1,115 @@
+//! The steps by which rows move into [slabs](crate::format::slab), and come home. They change no value, no count and no HLC, and leave no note.
+
+use super::{
+    merge::{Run, Source},
+    pieces::family_of,
+    with_segment,
+};
+use crate::{
+    Failure, Family, Read, View,
+    format::{
+        cold::{Frame, Segment, WantedRows, minute_of},
+        record::{Prefix, Record, Stub},
+        slab::Summary,
+    },
+    view::index,
+};
+use bytes::Bytes;
+use strata_base::planted::{Mistake, planted};
+
+/// Puts the slabs of runs in place, which lie in a segment. Returns how many runs that were.
+pub fn move_out(view: &mut View<'_>, number: u32, segment: &Segment, runs: &[Run]) -> Result<usize, Failure> {
+    with_segment(view, number, segment, |view| runs.iter().try_fold(0, |moved, run| Ok(moved + usize::from(move_run(view, number, run)?))))
+}
+
+/// A row that has changed since it was read gets no fingerprint, and stays where it is now.
+fn move_run(view: &mut View<'_>, number: u32, run: &Run) -> Result<bool, Failure> {
+    let family = family_of(&run.owner);
+    let Some(mut old) = old_summaries(view, run)? else { return Ok(false) };
+    let mut new = Vec::new();
+    for (summary, sources) in &run.new {
+        let mut summary = summary.clone();
+        summary.stub.segment = number;
+        for (nth, source) in sources.iter().enumerate() {
+            let is_taken = match *source {
+                Source::Local(place) => take_local(view, family, &run.local[place as usize])?,
+                Source::Slab(place, nth) => take_from_slab(&mut old, run.old[usize::from(place)].0, nth.into()),
+            };
+            if !is_taken {
+                summary.forget(nth);
+            }
+        }
+        new.extend((summary.live_rows() > 0).then_some(summary));
+    }
+    // An old summary goes, unless the range ends within it. It is written first, since a new one may have its key.
+    for summary in &mut old {
+        summary.first = run.to.clone();
+    }
+    old.iter().chain(&new).try_for_each(|summary| view.put_summary(summary))?;
+    view.settle_markers(family, &run.new[0].0.last)?;
+    Ok(true)
+}
+
+/// The summaries in the range of a run, if it may replace them. Otherwise the run is out of date.
+fn old_summaries(view: &mut View<'_>, run: &Run) -> Result<Option<Vec<Summary>>, Failure> {
+    let key = &run.new[0].0.last;
+    if let Some(owner) = &run.owner {
+        let payload = view.load_local(owner)?.and_then(|record| record.body.id()).map(|id| Prefix::new(owner, id));
+        if payload != Prefix::of(key) {
+            return Ok(None);
+        }
+    }
+    let found = index::first(&view.layered(), family_of(&run.owner), (&run.from, &run.to), run.old.len() + 1)?;
+    // The rows of a cut slab that lie before the range must have left it, or the bounds would overlap.
+    let is_known =
+        |summary: &Summary| run.old.iter().any(|(stub, before)| *stub == summary.stub && !(0..*before).any(|nth| summary.is_live(nth)));
+    Ok((!view.is_foreign(key) && found.iter().all(is_known)).then_some(found))
+}
+
+fn take_local(view: &mut View<'_>, family: Family, (key, value): &(Bytes, Bytes)) -> Result<bool, Failure> {
+    let is_unchanged = view.layered().get(family, key)?.is_some_and(|now| now == value || planted(Mistake::MovedOverWrite));
+    if is_unchanged {
+        view.move_row(family, key.clone(), None)?;
+    }
+    Ok(is_unchanged)
+}
+
+fn take_from_slab(old: &mut [Summary], stub: Stub, nth: usize) -> bool {
+    let Some(summary) = old.iter_mut().find(|summary| summary.stub == stub) else { return planted(Mistake::StepIgnoresFlush) };
+    let is_live = summary.is_live(nth);
+    summary.forget(nth);
+    is_live || planted(Mistake::GoneRowTaken)
+}
+
+/// Brings the wanted rows of a slab home, as far as they still live there. Returns whether the slab was still in use.
+///
+/// Every row with a wanted fingerprint comes. So a key that only shares its fingerprint is then known to be absent.
+pub(super) fn bring_home(view: &mut View<'_>, (stub, wanted): (Stub, &WantedRows), slab: &Frame, is_whole: bool) -> Result<bool, Failure> {
+    let summary =
+        view.layered().get(Family::Data, &wanted.index_key)?.map(|value| Summary::decode(&wanted.index_key, &value)).transpose()?;
+    let Some(mut summary) = summary.flatten().filter(|summary| summary.stub == stub && !view.is_foreign(&summary.last)) else {
+        return Ok(false);
+    };
+    let (before, fingerprints) = (summary.live_rows(), wanted.fingerprints.as_ref().filter(|_| !is_whole));
+    for (nth, (key, value)) in slab.iter().enumerate() {
+        let is_live = summary.is_live(nth) || planted(Mistake::StaleRowComesHome);
+        if is_live && fingerprints.is_none_or(|fingerprints| fingerprints.contains(&summary.fingerprint_of(key))) {
+            let value = match summary.family {
+                // It was just used, and must not leave again at once.
+                Family::Meta => Record { read_minute: Some(minute_of(view.now_ms())), ..Record::decode(key, value)? }.encode(),
+                _ => Bytes::copy_from_slice(value),
+            };
+            view.move_row(summary.family, Bytes::copy_from_slice(key), Some(value))?;
+            if !planted(Mistake::HomeKeepsFingerprint) {
+                summary.forget(nth);
+            }
+        }
+    }
+    if summary.live_rows() < before {
+        view.put_summary(&summary)?;
+    }
+    if summary.live_rows() == 0 {
+        view.settle_markers(summary.family, &summary.last)?;
+    }
+    Ok(true)
+}
