@@ -467,6 +467,12 @@ pub const FREEZE_RECORD_COST_BYTES: u64 = 256;
 /// Maximum number of values that get their stubs in one step of the event loop.
 pub const FREEZE_STEP_VALUES_MAX: usize = 128;
 
+/// A step takes no further run of slabs once it moves this many rows off the volume.
+pub const MOVE_STEP_ROWS_MAX: usize = 512;
+
+/// Cost of deleting a moved row on all replicas, in bytes of the pace.
+pub const MOVE_ROW_COST_BYTES: u64 = 16;
+
 /// A step takes no further value once its keys have this many bytes.
 pub const FREEZE_STEP_KEY_BYTES_MAX: usize = 32 << 10;
 
@@ -560,6 +566,12 @@ pub const THAWED_BYTES_AT_ONCE: usize = 4 << 20;
 
 /// What one command may need from the bucket, in bytes: it is in memory until the reply is there.
 pub const FROZEN_READ_BYTES_MAX: u64 = 64 << 20;
+
+/// Maximum size of the slabs that a node keeps for further reads, in bytes.
+pub const SLAB_CACHE_BYTES_MAX: u64 = 64 << 20;
+
+/// How long it keeps each, in milliseconds.
+pub const SLAB_CACHE_MILLIS: u64 = 10_000;
 
 /// How many values are fetched at once for one command: others want theirs, too.
 pub const FROZEN_READS_AT_ONCE: usize = OBJECT_REQUESTS_MAX / 2;

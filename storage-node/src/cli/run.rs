@@ -464,6 +464,7 @@ fn tier_settings(config: &Config, sizes: &Sizes, archive: &Archive, read_only: b
         replay_threads: Shares::of(sizes.plan.account_bytes as usize).replay_threads(cores),
         part_bytes: PART_BYTES,
         cold_after_ms: config.tiering.as_ref().map(|tiering| tiering.cold_after_seconds * 1_000),
+        slabs: None,
         read_only,
     }
 }

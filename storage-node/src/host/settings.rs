@@ -119,6 +119,8 @@ pub struct TierSettings {
     pub part_bytes: u64,
     /// After how long without use values move into the bucket, in milliseconds; none: never.
     pub cold_after_ms: Option<u64>,
+    /// How rows are cut into slabs; none where only whole values move.
+    pub slabs: Option<strata_kv::upkeep::tiering::SlabLayout>,
     /// Whether the node only restores from the bucket and reads cold values there. It opens no archive, and keeps no log for one.
     pub read_only: bool,
 }

@@ -2,7 +2,6 @@
 
 use super::{Failure, pause, tell};
 use crate::{host::request_of, shell::s3::inspect::BucketReader};
-use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use std::ops::ControlFlow;
 use strata_archive::{
@@ -14,7 +13,7 @@ use strata_archive::{
 use strata_base::Hlc;
 use strata_engine::tablet::{Tablet, TabletFamily};
 use strata_kv::format::{
-    cold::{Segment, Wanted},
+    cold::Segment,
     record::{self, Stub},
 };
 
@@ -51,7 +50,7 @@ pub(super) async fn check(reader: &BucketReader, at: &ParentReference, tablet: &
 /// The request for a whole segment, at the place where a client's read would look, and its size.
 fn locate(at: &ParentReference, number: u32, segment: Segment) -> Option<(Call, u32)> {
     let stub = Stub { segment: number, offset: 0, bytes: segment.bytes, crc32: 0 };
-    let mut call = request_of(&Wanted { meta_key: Bytes::new(), stub, segment }, &at.place, &at.path)?;
+    let mut call = request_of(stub, &segment, &at.place, &at.path)?;
     call.request = Request::Get { key: call.request.key().to_owned(), range: Range::All };
     Some((call, stub.bytes))
 }

@@ -3,7 +3,7 @@
 //! ```text
 //! a new leader ─► census ─► walk ─► census ─► a pause ─► walk ─► census …
 //!
-//! a turn of a walk:  short looks fill a batch ─► gather from old segments ─► upload ─► stubs, in short steps
+//! a turn of a walk:  short looks fill a batch ─► gather from old segments ─► make slabs ─► upload ─► stubs and summaries, in short steps
 //! a census:          count one snapshot ─► unused segments are detached ─► old ones are removed
 //! ```
 //!
@@ -307,7 +307,10 @@ impl Archiver {
         }
         let shard = freezing.next_shard(policy, now_ms)?;
         let (led, replica) = (freezing.shards.get_mut(&shard)?, cx.shards.status(shard)?);
-        let workload_bytes = replica.tablet()?.file_bytes() + led.last.sparse.1;
+        let file_bytes = replica.tablet()?.file_bytes();
+        // A small row costs about twice its size on the disk, and any slab may be rewritten.
+        let of_slabs = self.settings.slabs.map_or(0, |_| file_bytes + led.last.frozen.map_or(0, |frozen| frozen.bytes));
+        let workload_bytes = file_bytes + led.last.sparse.1 + of_slabs;
         led.workload_bytes = if led.job.is_some() { led.workload_bytes.max(workload_bytes) } else { workload_bytes };
         if led.job.is_none() {
             let start = tiering::random_start(replica.descriptor.as_ref()?.slots, &replica.applied.counts, || cx.env.rng.u64(..));
@@ -324,7 +327,7 @@ impl Archiver {
     /// Does what a job asks for, until it has to wait.
     fn advance_job<T>(&mut self, cx: &mut ArchiveContext<'_, T>, Turn { shard, attempt }: Turn, policy: Policy) {
         let now_ms = cx.env.now.monotonic_ms;
-        while let Some(action) = self.poll_job(cx, shard) {
+        while let Some(action) = self.poll_job(cx, shard, policy) {
             let freezing = &mut self.freezing;
             match action {
                 Action::Call(call) => self.call(cx, Requester::Freeze(attempt), call),
@@ -346,7 +349,7 @@ impl Archiver {
         }
     }
 
-    fn poll_job<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId) -> Option<Action> {
+    fn poll_job<T>(&mut self, cx: &mut ArchiveContext<'_, T>, shard: ShardId, policy: Policy) -> Option<Action> {
         let unix_ms = cx.env.now_ms;
         let replica = cx.shards.status(shard)?;
         let (open, reads) = (self.open.as_ref()?, self.freezing.reads());
@@ -358,6 +361,8 @@ impl Archiver {
             place: &self.settings.place,
             layout: &self.settings.layout,
             sizes: Sizes::of(self.settings.part_bytes, self.shares.tiering_bytes),
+            slabs: self.settings.slabs,
+            is_nearly_full: policy.is_nearly_full,
             horizon: &open.retaining.horizon,
             archived: replica.archived.hlc,
             has_pins: cx.node.routes.catalog().feature_level >= FeatureLevel::SEGMENT_PINS,

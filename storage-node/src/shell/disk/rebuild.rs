@@ -24,11 +24,12 @@ use strata_engine::{
     tablet::{RocksTabletStore, Tablet, TabletChange, TabletFamily, TabletRemains, TabletStore},
 };
 use strata_kv::{
-    AllCounts,
+    AllCounts, Counts, Family, ReadError,
     connection::shared,
     format::{
         change_stream::STATE_KEY,
         record::{Body, DATABASES, Due, Prefix, Record, due_key},
+        slab::{self, Summary},
     },
 };
 
@@ -128,9 +129,13 @@ impl Rebuild<'_> {
         let logged_since = self.replay(tablet, self.row.start, &keys, applied)?;
         // Key by key, so that the elements of lost keys stay behind.
         each_record(tablet, |key, record| elements(key, record).map_or(Ok(()), |(from, to)| copy_rows(TabletFamily::Data, &from, &to)))?;
+        copy_rows(TabletFamily::Data, slab::INDEX_BEGIN, slab::INDEX_END)?;
         self.replay(tablet, self.row.start, &[TabletFamily::Data], applied)?;
 
         let (mut counts, mut removed) = (AllCounts::NONE, 0_u64);
+        for database in 0..DATABASES {
+            counts.set(database, Counts { keys: rows_in_slabs(tablet, Family::Meta, &[database], &[database + 1])?, expires: 0 });
+        }
         each_record(tablet, |key, record| {
             applied.hlc = applied.hlc.max(record.hlc);
             // A string may lack the chunks that nobody wrote, so it also counts as whole if none can have been lost.
@@ -142,7 +147,9 @@ impl Rebuild<'_> {
             {
                 removed += 1;
                 let key = TabletChange::Delete(TabletFamily::Meta, Bytes::copy_from_slice(key));
-                return tablet.write(vec![key, TabletChange::DeleteRange(TabletFamily::Data, from, to)]);
+                let index =
+                    TabletChange::DeleteRange(TabletFamily::Data, slab::index_key(Family::Data, &from), slab::index_key(Family::Data, &to));
+                return tablet.write(vec![key, index, TabletChange::DeleteRange(TabletFamily::Data, from, to)]);
             }
             counts.set(key[0], counts.of(key[0]).changed_by(1, record.expire_ms.is_some().into()));
             let due = [
@@ -175,8 +182,18 @@ fn elements(key: &[u8], record: &Record) -> Option<(Bytes, Bytes)> {
     record.body.id().map(|id| Prefix::new(key, id)).map(|prefix| (prefix.key(&[]), prefix.end()))
 }
 
+/// The number of rows that live in the slabs of whole slots, or of a whole payload.
+fn rows_in_slabs(tablet: &dyn Tablet, family: Family, from: &[u8], to: &[u8]) -> Result<u64, EngineError> {
+    let mut rows = Ok(0);
+    tablet.scan(TabletFamily::Data, &slab::index_key(family, from), &slab::index_key(family, to), &mut |key, value| {
+        rows = rows.clone().and_then(|rows| Ok(rows + Summary::decode(key, value)?.map_or(0, |summary| summary.live_rows() as u64)));
+        ControlFlow::Continue(())
+    })?;
+    rows.map_err(EngineError::failed::<ReadError>("cannot decode a summary"))
+}
+
 fn has_all_elements(tablet: &dyn Tablet, record: &Record, from: &[u8], to: &[u8]) -> Result<bool, EngineError> {
-    let mut rows = 0;
+    let mut rows = rows_in_slabs(tablet, Family::Data, from, to)?;
     tablet.scan(TabletFamily::Data, from, to, &mut |_, _| {
         rows += 1;
         ControlFlow::Continue(())

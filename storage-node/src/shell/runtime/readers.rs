@@ -16,7 +16,7 @@ use crate::{
     host::LogRead,
     host::{DiskRead, DiskReadDone, DiskReadReturn, Event, NotDone, Outcome, PrefetchJob, Prefetched},
     limits,
-    shell::s3::cold_values::{Segments, Thawed, UNAVAILABLE},
+    shell::s3::cold_values::{Fetched, Segments, Thawed, UNAVAILABLE},
 };
 use crossbeam_channel::{Receiver, Sender};
 use std::{
@@ -154,11 +154,12 @@ struct Around {
 
 impl Around {
     fn reader(self) -> impl Fn(Box<DiskRead<Token>>) + Clone {
-        move |read| perform(*read, &self)
+        move |read| perform(*read, Fetched::default(), &self)
     }
 }
 
-fn perform(mut read: DiskRead<Token>, around: &Around) {
+/// `fetched` has the memory of the read's frames.
+fn perform(mut read: DiskRead<Token>, fetched: Fetched, around: &Around) {
     let Around { host, clock, .. } = around;
     let clock = *clock;
     read.token().enter("read_disk");
@@ -175,7 +176,8 @@ fn perform(mut read: DiskRead<Token>, around: &Around) {
                 let around = around.clone();
                 read.token().enter("read_bucket");
                 let span = read.token().stage().cloned().unwrap_or_else(tracing::Span::none);
-                segments.fetch(wanted, span, move |found| go_on(*read, found, &around));
+                read.drop_frames();
+                segments.fetch((fetched, wanted), clock.monotonic_ms(), span, move |found| go_on(*read, found, &around));
             }
             None => drop(read.into_token().send(Outcome::Reply(Reply::Error(UNAVAILABLE)))),
         },
@@ -184,16 +186,16 @@ fn perform(mut read: DiskRead<Token>, around: &Around) {
 }
 
 /// Reads on with values from the bucket, and tells the host that somebody uses them.
-fn go_on(read: DiskRead<Token>, found: Result<Vec<Thawed>, ErrorReply>, around: &Around) {
-    let found = match found {
+fn go_on(read: DiskRead<Token>, found: Result<Fetched, ErrorReply>, around: &Around) {
+    let mut found = match found {
         Ok(found) => found,
         // A client that went away takes no reply.
         Err(error) => return drop(read.into_token().send(Outcome::Reply(Reply::Error(error)))),
     };
-    let shard = read.shard();
+    let (shard, from_bucket) = (read.shard(), std::mem::take(&mut found.from_bucket));
     let with = |read: DiskRead<Token>, value: &Thawed| read.with_frame(value.0.stub, Arc::new(value.1.clone()));
-    perform(found.iter().fold(read, with), around);
-    for value in found.into_iter().filter_map(|value| around.segments.as_ref()?.keep(value)) {
+    perform(found.values.iter().fold(read, with), found, around);
+    for value in from_bucket.into_iter().filter_map(|value| around.segments.as_ref()?.keep(value)) {
         // A host that is busy hears of the next one.
         around.host.offer(Event::FrozenRead { shard, value }, drop);
     }

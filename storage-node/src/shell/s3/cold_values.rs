@@ -1,6 +1,7 @@
 //! Values that clients read from the bucket: fetched beside everything else, and only whoever asked waits.
 
 mod admission;
+mod cache;
 
 use super::object_stores::ObjectStores;
 use crate::{
@@ -9,6 +10,7 @@ use crate::{
     memory::Account,
 };
 use admission::{Admission, Admitted};
+use cache::SlabCache;
 use futures_util::{
     FutureExt, StreamExt,
     future::{BoxFuture, WeakShared},
@@ -17,18 +19,18 @@ use futures_util::{
 use std::{
     collections::BTreeMap,
     future::pending,
-    sync::{Arc, Mutex, PoisonError, atomic::AtomicU64},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicU64},
     time::Duration,
 };
 use strata_archive::{
     Answered, Call, Place,
     format::layout::Layout,
-    store::{ErrorClass, ObjectError},
+    store::{ErrorClass, ObjectError, Response},
 };
 use strata_kv::{
     ErrorReply,
     format::{
-        cold::{Frame, Wanted},
+        cold::{Frame, Subject, Wanted},
         record::describe_key,
     },
 };
@@ -48,6 +50,16 @@ const TRIES: u32 = 3;
 /// A value, and where it was frozen.
 pub type Thawed = Arc<(Wanted, Frame)>;
 
+/// All that was fetched for one read. A scan of slabs takes several rounds.
+#[derive(Default)]
+pub struct Fetched {
+    /// The frames.
+    pub values: Vec<Thawed>,
+    /// Those of the last round that cost a request. Only they are a reason to bring anything home.
+    pub from_bucket: Vec<Thawed>,
+    admitted: Option<Admitted>,
+}
+
 /// The segments of a cluster, and those of the clusters that it was restored from.
 #[derive(Clone)]
 pub struct Segments {
@@ -55,6 +67,7 @@ pub struct Segments {
     place: Place,
     layout: Layout,
     reads: Arc<Mutex<Reads>>,
+    cache: Arc<Mutex<SlabCache>>,
     admission: Admission,
     /// The size of the values that were read, and that their shards have yet to see.
     kept_bytes: Arc<AtomicU64>,
@@ -71,22 +84,24 @@ impl Segments {
             objects,
             layout,
             reads: Arc::default(),
+            cache: Arc::new(Mutex::new(SlabCache::new(&account))),
             admission: Admission::new(account),
             kept_bytes: Arc::default(),
         }
     }
 
-    /// Fetches values, several at once; `done` gets them on a thread that may wait, or what to tell the client.
-    pub fn fetch(&self, wanted: Vec<Wanted>, span: Span, done: impl FnOnce(Result<Vec<Thawed>, ErrorReply>) + Send + 'static) {
+    /// Fetches more frames for a read, several at once. `done` gets all of them on a thread that may wait, or what to tell the client.
+    pub fn fetch(
+        &self,
+        (fetched, wanted): (Fetched, Vec<Wanted>),
+        now_ms: u64,
+        span: Span,
+        done: impl FnOnce(Result<Fetched, ErrorReply>) + Send + 'static,
+    ) {
         let segments = self.clone();
         self.objects.run(async move {
             let deadline = Duration::from_millis(limits::FROZEN_READ_MILLIS_MAX);
-            // The memory stays reserved until the reply is made.
-            let (found, _admitted) = match timeout(deadline, segments.fetch_all(wanted)).instrument(span).await {
-                Ok(Ok((found, admitted))) => (Ok(found), Some(admitted)),
-                Ok(Err(error)) => (Err(error), None),
-                Err(_) => (Err(UNAVAILABLE), None),
-            };
+            let found = timeout(deadline, segments.fetch_all(fetched, wanted, now_ms)).instrument(span).await.unwrap_or(Err(UNAVAILABLE));
             let _ = tokio::task::spawn_blocking(move || done(found)).await;
         });
     }
@@ -96,16 +111,28 @@ impl Segments {
         ReadValue::admit(&self.admission.account, &self.kept_bytes, value)
     }
 
-    async fn fetch_all(&self, wanted: Vec<Wanted>) -> Result<(Vec<Thawed>, Admitted), ErrorReply> {
-        let bytes: u64 = wanted.iter().map(|wanted| u64::from(wanted.stub.bytes)).sum();
+    async fn fetch_all(&self, fetched: Fetched, mut wanted: Vec<Wanted>, now_ms: u64) -> Result<Fetched, ErrorReply> {
+        let Fetched { mut values, admitted, .. } = fetched;
+        let bytes: u64 = wanted.iter().chain(values.iter().map(|value| &value.0)).map(|wanted| u64::from(wanted.open_bytes())).sum();
         if bytes > limits::FROZEN_READ_BYTES_MAX {
             return Err(TOO_MUCH);
         }
-        let mut admitted = self.admission.admit(bytes as usize).await?;
-        let fetches = stream::iter(wanted).map(|wanted| self.fetch_one(wanted)).buffer_unordered(limits::FROZEN_READS_AT_ONCE);
-        let found = fetches.collect::<Vec<_>>().await.into_iter().collect::<Result<Vec<Thawed>, ErrorReply>>()?;
-        admitted.add_records(found.iter().map(|value| value.1.iter().count()).sum());
-        Ok((found, admitted))
+        let admitted = admitted.and_then(|admitted| self.admission.try_extend(admitted, bytes as usize));
+        if admitted.is_none() {
+            // A read holds no memory while it waits for more, or two could wait for each other. It fetches its frames again.
+            wanted.extend(values.drain(..).map(|value| value.0.clone()));
+        }
+        let mut admitted = self.admission.admit(admitted, bytes as usize).await?;
+        let fetches = stream::iter(wanted).map(|wanted| self.fetch_one(wanted, now_ms)).buffer_unordered(limits::FROZEN_READS_AT_ONCE);
+        let found = fetches.collect::<Vec<_>>().await.into_iter().collect::<Result<Vec<(Thawed, bool)>, ErrorReply>>()?;
+        admitted.add_records(found.iter().map(|(value, _)| value.1.records().len()).sum());
+        let from_bucket = found.iter().filter(|(_, was_cached)| !was_cached).map(|(value, _)| value.clone()).collect();
+        values.extend(found.into_iter().map(|(value, _)| value));
+        Ok(Fetched { values, from_bucket, admitted: Some(admitted) })
+    }
+
+    fn cache(&self) -> MutexGuard<'_, SlabCache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Clients that want the same value share one request.
@@ -128,7 +155,14 @@ impl Segments {
         shared
     }
 
-    async fn fetch_one(&self, wanted: Wanted) -> Result<Thawed, ErrorReply> {
+    /// A frame, and whether it was cached.
+    async fn fetch_one(&self, wanted: Wanted, now_ms: u64) -> Result<(Thawed, bool), ErrorReply> {
+        let call = request_of(wanted.stub, &wanted.segment, &self.place, &self.layout).ok_or(UNAVAILABLE)?;
+        let name = (call.request.key().to_owned(), u64::from(wanted.stub.offset));
+        let cached = self.cache().get(&name, now_ms);
+        if let Some(slab) = cached.and_then(|bytes| wanted.open(bytes)) {
+            return Ok((Arc::new((wanted, slab)), true));
+        }
         let mut has_store_failed = false;
         let mut jitter = fastrand::Rng::with_seed(u64::from(wanted.stub.offset));
         for tried in 0..TRIES {
@@ -136,10 +170,12 @@ impl Segments {
                 let longest = limits::FROZEN_RETRY_MILLIS << (tried - 1);
                 let _pause = timeout(Duration::from_millis(jitter.u64(longest / 4..longest)), pending::<()>()).await;
             }
-            let answered =
-                self.ask_once(request_of(&wanted, &self.place, &self.layout).ok_or(UNAVAILABLE)?, u64::from(wanted.stub.offset)).await;
+            let answered = self.ask_once(call.clone(), name.1).await;
             if let Some(frame) = opened(&wanted, &answered) {
-                return Ok(Arc::new((wanted, frame)));
+                if let (Ok(Response::Bytes { bytes, .. }), true) = (&answered, wanted.is_slab()) {
+                    self.cache().insert(name, bytes, now_ms);
+                }
+                return Ok((Arc::new((wanted, frame)), false));
             }
             has_store_failed |= answered.as_ref().is_err_and(|error| !error.is_not_found());
             let stub = wanted.stub;
@@ -148,13 +184,19 @@ impl Segments {
                 Err(error) => tracing::warn!(segment = stub.segment, %error, "cannot read a value from the object store"),
             }
         }
-        Err(if has_store_failed { UNAVAILABLE } else { unreadable(&wanted) })
+        Err(if has_store_failed { UNAVAILABLE } else { unreadable(&wanted, &name.0) })
     }
 }
 
 /// What a client is told if the store answers, and does not have the value.
-fn unreadable(wanted: &Wanted) -> ErrorReply {
+fn unreadable(wanted: &Wanted, object: &str) -> ErrorReply {
     const REMEDY: &str = "nothing was changed, put its segment back, or delete or overwrite the key";
-    let key = describe_key(&wanted.meta_key);
+    let Subject::Payload(meta_key) = &wanted.subject else {
+        return ErrorReply::new(format!(
+            "COLDUNAVAILABLE the command needs rows of {object}, which is damaged or missing in the object store; nothing was changed, put the \
+             object back, or restore a backup"
+        ));
+    };
+    let key = describe_key(meta_key);
     ErrorReply::new(format!("COLDUNAVAILABLE the value of {key} is damaged or missing in the object store; {REMEDY}"))
 }

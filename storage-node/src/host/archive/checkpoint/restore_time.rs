@@ -108,6 +108,7 @@ mod tests {
                 replay_threads: 1,
                 part_bytes: 1 << 20,
                 cold_after_ms: None,
+                slabs: None,
                 read_only: false,
             };
             add_bucket(&mut host, settings);

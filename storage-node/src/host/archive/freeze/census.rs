@@ -136,7 +136,7 @@ impl CensusJob {
         let Census { segments, live } = &self.census;
         let used: Vec<u32> =
             borrowed(segments, context.incarnation, context.shard).into_iter().filter(|number| live.contains_key(number)).collect();
-        if used.iter().all(|number| walked.unreadable.keys.get(number) >= Some(&live[number].keys)) { used } else { Vec::new() }
+        if used.iter().all(|number| walked.unreadable.keys.get(number) >= Some(&live[number].frames)) { used } else { Vec::new() }
     }
 
     /// Pins the parent's segments, if the shard is to go on without their values.

@@ -1,4 +1,4 @@
-//! Reads the values of a batch that lie in sparse segments or in those of a parent, with many requests at once.
+//! Reads the values of a batch that lie in sparse segments or in those of a parent, and its old slabs, with many requests at once.
 //!
 //! Each earlier walk wrote its segments in the order of keys. So the values of a batch lie in one run in each of many segments, and one ranged
 //! request reads a run.
@@ -12,7 +12,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use strata_archive::{Answered, Call, CallId, Place, format::layout::Layout, store::Response};
 use strata_kv::{
-    format::cold::{Segment, Wanted},
+    format::{cold::Segment, record::Stub},
     upkeep::tiering::Uploaded,
 };
 
@@ -34,22 +34,39 @@ impl Reads {
     }
 }
 
+/// A frame of an old segment.
+enum Old {
+    Value(Box<Uploaded>),
+    /// With the meta key by which a message names it.
+    Slab(Stub, Bytes),
+}
+
+impl Old {
+    fn stub(&self) -> Stub {
+        match self {
+            Old::Value(value) => value.stub,
+            Old::Slab(stub, _) => *stub,
+        }
+    }
+}
+
 /// Neighbours in one segment, which one request reads.
 struct Span {
     /// All bytes from the first to the last of them.
-    range: Wanted,
-    values: Vec<Uploaded>,
+    range: Stub,
+    segment: Segment,
+    values: Vec<Old>,
     backoff: Backoff,
 }
 
 impl Span {
     fn read(&self) -> Reads {
-        Reads { requests: 1, bytes: self.range.stub.bytes.into() }
+        Reads { requests: 1, bytes: self.range.bytes.into() }
     }
 
     /// Extends the span to a value that does not lie before it, unless the gap or the whole would be too long.
-    fn extend_to(&mut self, value: &Uploaded, sizes: Sizes) -> bool {
-        let (range, stub) = (&mut self.range.stub, value.stub);
+    fn extend_to(&mut self, stub: Stub, sizes: Sizes) -> bool {
+        let range = &mut self.range;
         if stub.segment != range.segment {
             return false;
         }
@@ -75,16 +92,20 @@ pub(super) struct Gather {
 
 impl Gather {
     pub(super) fn new(mut batch: Packed, segments: &BTreeMap<u32, Segment>, sizes: Sizes) -> Gather {
-        let mut values = std::mem::take(&mut batch.sparse);
-        values.sort_by_key(|value| (value.stub.segment, value.stub.offset));
+        let slabs = batch.pieces.iter().filter_map(|piece| Some(Old::Slab(piece.old.as_ref()?.stub, piece.meta_key().clone())));
+        let mut values: Vec<Old> =
+            std::mem::take(&mut batch.sparse).into_iter().map(|value| Old::Value(value.into())).chain(slabs).collect();
+        values.sort_by_key(Old::stub);
+        // Several pieces may need one slab.
+        values.dedup_by_key(|value| value.stub());
         let mut waiting: VecDeque<Span> = VecDeque::new();
         for value in values {
-            let Some(segment) = segments.get(&value.stub.segment) else {
+            let stub = value.stub();
+            let Some(segment) = segments.get(&stub.segment) else {
                 continue;
             };
-            if !waiting.back_mut().is_some_and(|span| span.extend_to(&value, sizes)) {
-                let range = Wanted { meta_key: Bytes::new(), stub: value.stub, segment: segment.clone() };
-                waiting.push_back(Span { range, values: Vec::new(), backoff: Backoff::default() });
+            if !waiting.back_mut().is_some_and(|span| span.extend_to(stub, sizes)) {
+                waiting.push_back(Span { range: stub, segment: segment.clone(), values: Vec::new(), backoff: Backoff::default() });
             }
             waiting.back_mut().expect("a span was extended or added").values.push(value);
         }
@@ -108,7 +129,7 @@ impl Gather {
         loop {
             self.waiting.front().filter(|span| span.backoff.is_over(now_ms) && of_node.plus(span.read()).is_within(self.read_bytes_max))?;
             let span = self.waiting.pop_front()?;
-            let Some(call) = request_of(&span.range, place, layout) else {
+            let Some(call) = request_of(span.range, &span.segment, place, layout) else {
                 continue;
             };
             self.calls += 1;
@@ -128,7 +149,7 @@ impl Gather {
             Ok(Response::Bytes { bytes, .. }) => (bytes, format!("{key} is damaged")),
             Err(error) if !error.is_not_found() => {
                 let is_last_try = span.backoff.fail(now_ms);
-                if !is_last_try || span.range.segment.origin.is_empty() {
+                if !is_last_try || span.segment.origin.is_empty() {
                     self.waiting.push_front(span);
                     return Err((describe(&error), is_last_try));
                 }
@@ -138,11 +159,14 @@ impl Gather {
             }
             _ => (Bytes::new(), format!("{key} is missing")),
         };
-        for Uploaded { meta_key, record, stub } in span.values {
-            let start = (stub.offset - span.range.stub.offset) as usize;
-            match bytes.get(start..start + stub.bytes as usize).filter(|frame| crc32fast::hash(frame) == stub.crc32) {
-                Some(frame) => self.batch.add(meta_key, record, frame),
-                None => self.batch.unreadable.add(stub.segment, &meta_key, &reason),
+        for value in span.values {
+            let stub = value.stub();
+            let start = (stub.offset - span.range.offset) as usize;
+            match (value, bytes.get(start..start + stub.bytes as usize).filter(|frame| crc32fast::hash(frame) == stub.crc32)) {
+                (Old::Value(value), Some(frame)) => self.batch.add(value.meta_key, value.record, frame),
+                (Old::Slab(..), Some(slab)) => drop(self.batch.old_slabs.insert(stub, Bytes::copy_from_slice(slab))),
+                (Old::Value(value), None) => self.batch.unreadable.add(stub.segment, &value.meta_key, &reason),
+                (Old::Slab(_, meta_key), None) => self.batch.unreadable.add(stub.segment, &meta_key, &format!("a slab of rows; {reason}")),
             }
         }
         Ok(())

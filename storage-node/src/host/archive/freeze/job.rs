@@ -15,7 +15,10 @@ use std::{
 };
 use strata_archive::{Call, CallId, Place, format::layout::Layout, retention::Horizon, store::Request};
 use strata_base::{Hlc, IncarnationId, ShardId};
-use strata_kv::format::cold::Segment;
+use strata_kv::{
+    format::cold::Segment,
+    upkeep::tiering::{Run, SlabLayout},
+};
 
 /// The one job of a shard.
 pub(super) enum Job {
@@ -63,6 +66,9 @@ pub(super) struct Context<'a> {
     pub(super) place: &'a Place,
     pub(super) layout: &'a Layout,
     pub(super) sizes: Sizes,
+    /// See [`TierSettings::slabs`](crate::host::TierSettings::slabs).
+    pub(super) slabs: Option<SlabLayout>,
+    pub(super) is_nearly_full: bool,
     pub(super) horizon: &'a Horizon,
     /// How far the shard's log is archived.
     pub(super) archived: Hlc,
@@ -88,7 +94,7 @@ impl Context<'_> {
 
 /// What a job asks of the host.
 pub(super) enum Action {
-    /// Read some keys of the tablet. The result goes to [`Walk::on_packed`].
+    /// Read some keys of the tablet, or make slabs. The result goes to [`Walk::on_packed`].
     Look(Box<Look>),
     /// Read all keys of the tablet, unless this pointer dangles before. The result goes to [`CensusJob::on_counted`].
     Count(Weak<()>),
@@ -130,12 +136,13 @@ impl Steps {
     pub(super) fn on_stepped(&mut self, pacer: &mut Pacer) -> Option<Maintenance> {
         self.is_stepping = false;
         let step = self.left.pop_front()?;
-        let records = match &step {
-            Maintenance::Freeze(step) => step.2.len(),
-            Maintenance::Detach(rows) | Maintenance::Forget(rows) => rows.len(),
-            _ => 0,
+        let (records, rows) = match &step {
+            Maintenance::Freeze(step) => (step.2.len(), 0),
+            Maintenance::MoveOut(step) => (step.2.iter().map(Run::summaries).sum(), step.2.iter().map(Run::local_rows).sum()),
+            Maintenance::Detach(rows) | Maintenance::Forget(rows) => (rows.len(), 0),
+            _ => (0, 0_usize),
         };
-        pacer.spend(records as u64 * limits::FREEZE_RECORD_COST_BYTES);
+        pacer.spend(records as u64 * limits::FREEZE_RECORD_COST_BYTES + rows as u64 * limits::MOVE_ROW_COST_BYTES);
         Some(step)
     }
 }

@@ -4,6 +4,7 @@ mod census;
 mod damage;
 mod node;
 mod pipelines;
+mod slabs;
 mod splits;
 
 use node::{Node, TICK_MILLIS, ranged_bytes};

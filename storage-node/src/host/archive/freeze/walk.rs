@@ -1,7 +1,7 @@
 //! One walk through the keys of a shard, from a random place to the end and from the beginning to that place.
 //!
 //! ```text
-//! Filling ◄─► Looking        Filling ─► Gathering ─► Uploading ─► Proposing stubs ─► Filling, in the next turn
+//! Filling ◄─► Looking        Filling ─► Gathering ─► Merging slabs ─► Uploading ─► Proposing ─► Filling, in the next turn
 //! ```
 //!
 //! The position changes only when a batch is in the bucket. A batch that is given up is therefore simply filled again.
@@ -10,7 +10,7 @@ use super::{
     gather::{Gather, Reads},
     job::{Action, Context, Steps, borrowed},
     pacer::Pacer,
-    packed::{Look, Packed, Sizes},
+    packed::{Look, Packed, Sizes, Work},
     schedule::NEVER_OLD,
     unreadable::Unreadable,
     upload::Upload,
@@ -35,7 +35,7 @@ use strata_base::{
 };
 use strata_kv::{
     format::cold::Segment,
-    upkeep::tiering::{Search, Uploaded},
+    upkeep::tiering::{Position, Run, Search, Uploaded},
 };
 
 enum Stage {
@@ -49,6 +49,12 @@ enum Stage {
         shard: ShardId,
     },
     Gathering(Box<Gather>),
+    /// A thread has the batch, and makes its slabs.
+    Merging {
+        batch_bytes: u64,
+    },
+    /// All frames of the batch are made.
+    Merged(Box<Packed>),
     Uploading {
         upload: Upload,
         segment: Segment,
@@ -73,8 +79,8 @@ pub(super) struct Walk {
     age_ms: Option<u64>,
     /// See [`Search::start`].
     start: Bytes,
-    /// The first meta key of the current batch; none once all keys are passed.
-    position: Option<Bytes>,
+    /// Where the current batch begins; none once all keys are passed.
+    position: Option<Position>,
     /// The segments that the shard had when the walk began.
     segments: BTreeMap<u32, Segment>,
     /// Those that it has borrowed. None until the first look, which reads only the rows of segments, has ended.
@@ -94,11 +100,11 @@ impl Walk {
     pub(super) fn new(age_ms: Option<u64>, start: Bytes, sparse: BTreeSet<u32>, number_min: u32) -> Walk {
         Walk {
             age_ms,
-            position: Some(start.clone()),
+            position: Some(Position::at(start.clone())),
             segments: BTreeMap::new(),
             borrowed: None,
             sparse: Arc::new(sparse),
-            stage: Stage::Filling(Box::new(Packed::at(start.clone()))),
+            stage: Stage::Filling(Box::new(Packed::at(Position::at(start.clone())))),
             start,
             turn_until_ms: 0,
             number_min,
@@ -118,7 +124,8 @@ impl Walk {
     /// The size of the values that it holds or is reading.
     pub(super) fn memory_bytes(&self) -> u64 {
         match &self.stage {
-            Stage::Filling(batch) | Stage::Uploading { batch, .. } => batch.bytes as u64,
+            Stage::Filling(batch) | Stage::Merged(batch) | Stage::Uploading { batch, .. } => batch.bytes as u64,
+            Stage::Merging { batch_bytes } => 2 * batch_bytes,
             // A look copies what it has found into the batch.
             Stage::Looking { paid_bytes, batch_bytes, .. } => batch_bytes + 2 * paid_bytes,
             Stage::Gathering(gather) => gather.memory_bytes(),
@@ -142,16 +149,28 @@ impl Walk {
                     let batch = take(&mut **batch);
                     return Some(self.look(batch, context));
                 }
-                Stage::Filling(_) | Stage::Looking { .. } => return None,
+                Stage::Filling(_) | Stage::Looking { .. } | Stage::Merging { .. } => return None,
+                Stage::Gathering(gather) if gather.is_done() && gather.batch.pieces.is_empty() => {
+                    Stage::Merged(take(&mut gather.batch).into())
+                }
                 Stage::Gathering(gather) if gather.is_done() => {
-                    let batch = take(&mut gather.batch);
+                    let look = Look { work: Work::Merge(context.slabs.unwrap_or_default()), batch: take(&mut gather.batch) };
+                    self.stage = Stage::Merging { batch_bytes: look.batch.bytes as u64 };
+                    return Some(Action::Look(Box::new(look)));
+                }
+                Stage::Merged(batch) => {
+                    let batch = take(&mut **batch);
                     self.upload(batch, context)
                 }
                 Stage::Gathering(gather) => {
                     return gather.next_call(context.reads, (context.place, context.layout), context.now_ms).map(Action::Call);
                 }
-                Stage::Uploading { upload, segment, batch } if upload.is_done() => {
-                    let (steps, batch) = (steps(self.number_min, segment, take(&mut batch.values), context.sizes), take(&mut **batch));
+                Stage::Uploading { upload, segment, batch }
+                    if upload.is_done() || (planted(Mistake::SummaryBeforeUpload) && self.failure.is_some() && batch.values.is_empty()) =>
+                {
+                    let values = freeze_steps(self.number_min, segment, take(&mut batch.values), context.sizes);
+                    let rows = move_steps(self.number_min, segment, take(&mut batch.runs), context.sizes);
+                    let (steps, batch) = (Steps::of(values.into_iter().chain(rows)), take(&mut **batch));
                     self.number_min += 1;
                     // The steps get a time of their own, however long the batch took.
                     self.begin_turn(context.now_ms);
@@ -189,20 +208,22 @@ impl Walk {
             keys_max: if self.borrowed.is_some() { keys_max } else { 0 },
             number_min: if self.borrowed.is_some() { self.number_min } else { 0 },
             sparse: self.sparse.clone(),
+            moves_rows: context.slabs.is_some(),
+            is_urgent: context.is_nearly_full,
+            slabs: context.slabs.unwrap_or_default(),
         };
         context.pacer.spend(paid_bytes);
         self.stage = Stage::Looking { paid_bytes, batch_bytes: batch.bytes as u64, incarnation: context.incarnation, shard: context.shard };
-        Action::Look(Box::new(Look { search, batch }))
+        Action::Look(Box::new(Look { work: Work::Find(search), batch }))
     }
 
     pub(super) fn on_packed(&mut self, result: Result<Packed, String>, pacer: &mut Pacer) {
-        let Stage::Looking { paid_bytes, incarnation, shard, .. } = self.stage else {
-            return;
-        };
-        let mut batch = match result {
-            Ok(batch) => batch,
+        let (mut batch, paid_bytes, incarnation, shard) = match (&self.stage, result) {
+            (&Stage::Looking { paid_bytes, incarnation, shard, .. }, Ok(batch)) => (batch, paid_bytes, incarnation, shard),
+            (Stage::Merging { .. }, Ok(batch)) => return self.stage = Stage::Merged(Box::new(batch)),
             // Readers meet the same error, and the replica stops if it must.
-            Err(reason) => return self.fail(reason, true),
+            (Stage::Looking { .. } | Stage::Merging { .. }, Err(reason)) => return self.fail(reason, true),
+            _ => return,
         };
         let looked = take(&mut batch.last_look);
         pacer.refund(paid_bytes);
@@ -220,11 +241,11 @@ impl Walk {
             Some(_) => true,
         };
         (self.segments, self.borrowed) = (looked.segments, Some(borrowed));
-        self.stage = Stage::Filling(Box::new(if needs_keys { Packed::at(self.start.clone()) } else { Packed::default() }));
+        self.stage = Stage::Filling(Box::new(if needs_keys { Packed::at(Position::at(self.start.clone())) } else { Packed::default() }));
     }
 
     fn upload(&mut self, mut batch: Packed, context: &mut Context<'_>) -> Stage {
-        if batch.values.is_empty() {
+        if batch.values.is_empty() && batch.runs.is_empty() {
             return self.pass(batch, Steps::default());
         }
         let (bytes, object) = (take(&mut batch.writer).finish(), context.rng.u128(..));
@@ -261,16 +282,19 @@ impl Walk {
 
     /// The first step is applied.
     pub(super) fn on_stepped(&mut self, kept: Kept, pacer: &mut Pacer) {
-        if let Stage::Proposing(steps) = &mut self.stage
-            && let (Some(Maintenance::Freeze(step)), Kept::Frozen(1..), Some(borrowed)) = (steps.on_stepped(pacer), kept, &self.borrowed)
-        {
-            self.walked.has_copied |= step.2.iter().filter_map(Uploaded::old_segment).any(|number| borrowed.contains(&number));
-        }
+        let Stage::Proposing(steps) = &mut self.stage else { return };
+        let old_segments: Vec<u32> = match (steps.on_stepped(pacer), kept) {
+            (Some(Maintenance::Freeze(step)), Kept::Frozen(1..)) => step.2.iter().filter_map(Uploaded::old_segment).collect(),
+            (Some(Maintenance::MoveOut(step)), Kept::Frozen(1..)) => step.2.iter().flat_map(Run::old_segments).collect(),
+            _ => Vec::new(),
+        };
+        self.walked.has_copied |=
+            self.borrowed.as_ref().is_some_and(|borrowed| old_segments.iter().any(|number| borrowed.contains(number)));
     }
 }
 
 /// The steps that put stubs in the place of a segment's values. They go in the order of keys, so that each reads few blocks.
-fn steps(number: u32, segment: &Segment, mut values: Vec<Uploaded>, sizes: Sizes) -> Steps {
+fn freeze_steps(number: u32, segment: &Segment, mut values: Vec<Uploaded>, sizes: Sizes) -> Vec<Maintenance> {
     values.sort_by(|one, other| one.meta_key.cmp(&other.meta_key));
     let (mut steps, mut step, mut key_bytes) = (Vec::new(), Vec::new(), 0);
     let freeze = |values| Maintenance::Freeze(Arc::new((number, segment.clone(), values)));
@@ -283,8 +307,22 @@ fn steps(number: u32, segment: &Segment, mut values: Vec<Uploaded>, sizes: Sizes
         key_bytes += value.meta_key.len();
         step.push(value);
     }
-    steps.push(freeze(step));
-    Steps::of(steps)
+    steps.extend((!step.is_empty()).then(|| freeze(step)));
+    steps
+}
+
+/// The steps that put a segment's slabs in place, in the order of the walk: the rest of a cut slab can only follow its first part.
+fn move_steps(number: u32, segment: &Segment, runs: Vec<Run>, sizes: Sizes) -> Vec<Maintenance> {
+    let (mut steps, mut rows, mut summaries) = (Vec::<Vec<Run>>::new(), 0, 0);
+    for run in runs {
+        if steps.is_empty() || rows >= sizes.step_rows || summaries >= sizes.step_values {
+            (rows, summaries) = (0, 0);
+            steps.push(Vec::new());
+        }
+        (rows, summaries) = (rows + run.local_rows(), summaries + run.summaries());
+        steps.last_mut().expect("one was pushed").push(run);
+    }
+    steps.into_iter().map(|runs| Maintenance::MoveOut(Arc::new((number, segment.clone(), runs)))).collect()
 }
 
 /// Values that were not used since then are old, in milliseconds since the Unix epoch. Records note the minute of a read, so that one counts for up to a minute longer.

@@ -77,6 +77,7 @@ impl Node {
             replay_threads: 1,
             part_bytes: 1 << 20,
             cold_after_ms: None,
+            slabs: None,
             read_only: false,
         };
         add_known_bucket(&mut host, settings, history);

@@ -26,6 +26,7 @@ fn tier() -> TierSettings {
         replay_threads: 1,
         part_bytes: PART_BYTES,
         cold_after_ms: None,
+        slabs: None,
         read_only: false,
     }
 }

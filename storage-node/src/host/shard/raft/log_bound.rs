@@ -121,6 +121,7 @@ mod tests {
                 replay_threads: 1,
                 part_bytes: PART_BYTES,
                 cold_after_ms: None,
+                slabs: None,
                 read_only: false,
             },
         );

@@ -88,13 +88,18 @@ impl Length {
 pub(crate) struct KeptMoment {
     moment: Box<dyn TabletMoment>,
     /// Counts those that are kept.
-    _counted: Arc<()>,
+    counted: Arc<()>,
     write_pool: Arc<WritePool>,
 }
 
 impl KeptMoment {
     pub(crate) fn new(moment: Box<dyn TabletMoment>, common: &Common) -> KeptMoment {
-        KeptMoment { moment, _counted: common.moments.clone(), write_pool: common.write_pool.clone() }
+        KeptMoment { moment, counted: common.moments.clone(), write_pool: common.write_pool.clone() }
+    }
+
+    /// A bucket that is down must leave half of the moments to commands that do not need it.
+    fn may_await_bucket(&self) -> bool {
+        Arc::strong_count(&self.counted) <= limits::MOMENTS_MAX / 2
     }
 }
 
@@ -198,7 +203,7 @@ impl<T> DiskRead<T> {
         let moment = match moment {
             Some(kept) if command.call.spec.is_write() => {
                 let pool = kept.write_pool.clone();
-                let found = read_moment(kept, command.call.clone(), move |reader, call| {
+                let found = read_moment(&kept, command.call.clone(), move |reader, call| {
                     offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, &room, pool, call, (hlc, facts))
                 });
                 let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command, found };
@@ -212,9 +217,16 @@ impl<T> DiskRead<T> {
             let budget = ReadBudget::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
             let with_frames = WithFrames { tablet: &budget, frames: &fetched };
             let found = evaluate_read(Meter::new(&with_frames, &room, metering), call, (hlc, facts), by.as_ref());
-            found.map_err(|error| if budget.lacked_records() { ReadError::Long } else { error })
+            found.map_err(|error| match error {
+                _ if budget.lacked_records() => ReadError::Long,
+                ReadError::Frozen(first) => {
+                    let (with_frames, mut empty) = (WithFrames { tablet: &reader, frames: &fetched }, Overlay::default());
+                    ReadError::Frozen(tiering::wanted_by(call, &mut View::with_facts(&with_frames, &mut empty, hlc, facts), first))
+                }
+                error => error,
+            })
         };
-        let found = match moment {
+        let found = match &moment {
             Some(kept) => read_moment(kept, command.call.clone(), in_time),
             None if length == Length::Short && command.call.spec.flags.contains(&"fast") => {
                 read_atomically(&*tablet, Reach::Disk, |reader| in_time(reader, &command.call))
@@ -230,13 +242,11 @@ impl<T> DiskRead<T> {
             }
             Err(ReadError::Cold | ReadError::Long) => DiskReadDone::Refused { token: command.token, why: command.room.why_stopped() },
             Err(ReadError::Absent) => DiskReadDone::Refused { token: command.token, why: NotDone::Loading },
-            // What has seen its one moment cannot see it again: it comes anew.
-            Err(ReadError::Frozen(_)) if is_kept => DiskReadDone::Refused { token: command.token, why: NotDone::Frozen },
-            Err(ReadError::Frozen(first)) => {
-                let all = wanted_by(&ViewReader(tablet.snapshot()), &command.call, hlc, facts);
-                let wanted = all.into_iter().filter(|wanted| frames.iter().all(|(stub, _)| *stub != wanted.stub)).collect::<Vec<_>>();
-                let wanted = if wanted.is_empty() { first } else { wanted };
-                let grant = Grant { tablet, generation, hlc, facts, moment: None, length, uses, was_split };
+            Err(ReadError::Frozen(_)) if moment.as_ref().is_some_and(|kept| !kept.may_await_bucket()) => {
+                DiskReadDone::Refused { token: command.token, why: NotDone::Frozen }
+            }
+            Err(ReadError::Frozen(wanted)) => {
+                let grant = Grant { tablet, generation, hlc, facts, moment, length, uses, was_split };
                 DiskReadDone::Frozen(Box::new(DiskRead { grant, deadline_ms, command, frames }), wanted)
             }
             Ok(Some(reply)) => {
@@ -259,6 +269,11 @@ impl<T> DiskRead<T> {
     pub fn with_frame(mut self, stub: Stub, frame: Arc<Frame>) -> DiskRead<T> {
         self.frames.push((stub, frame));
         self
+    }
+
+    /// Forgets what was fetched for it, whose memory is then free.
+    pub fn drop_frames(&mut self) {
+        self.frames.clear();
     }
 
     /// Whose tablet it reads.
@@ -349,7 +364,7 @@ impl<C: Fn() -> u64> Read for InTime<'_, C> {
 
 /// Reads a moment, by the thread that keeps it, and waits for that.
 fn read_moment<R: Send + 'static>(
-    kept: KeptMoment,
+    kept: &KeptMoment,
     call: Arc<Call>,
     read: impl FnOnce(&dyn Read, &Call) -> Result<R, ReadError> + Send + 'static,
 ) -> Result<R, ReadError> {
@@ -365,11 +380,11 @@ fn read_moment<R: Send + 'static>(
 pub(crate) fn evaluate_read(
     meter: Meter<'_>,
     call: &Call,
-    (hlc, facts): (Hlc, Facts),
+    (hlc, mut facts): (Hlc, Facts),
     uses: Option<&Arc<Uses>>,
 ) -> Result<Option<Reply>, ReadError> {
     let mut empty = Overlay::default();
-    let facts = Facts { unused_before_ms: Uses::unused_before_ms(uses, hlc), ..facts };
+    Uses::tell(uses, hlc, &mut facts);
     let mut view = View::with_facts(&meter, &mut empty, hlc, facts);
     let reply = match meter.evaluate(call, &mut view) {
         Ok(reply) => reply,
@@ -380,12 +395,6 @@ pub(crate) fn evaluate_read(
     facts.node.filter(|_| !needs_tick).into_iter().for_each(|(node, _)| node.count_lookups(lookups));
     uses.into_iter().for_each(|uses| uses.note(used.clone()));
     Ok((!needs_tick).then_some(reply))
-}
-
-/// What the keys of a call need from the bucket, so that it is fetched together.
-fn wanted_by(reader: &dyn Read, call: &Call, hlc: Hlc, facts: Facts) -> Vec<Wanted> {
-    let mut empty = Overlay::default();
-    tiering::wanted_by(call, &mut View::with_facts(reader, &mut empty, hlc, facts)).unwrap_or_default()
 }
 
 impl<T> LoopContext<'_, T> {

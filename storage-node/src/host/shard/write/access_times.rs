@@ -13,19 +13,25 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 use strata_base::Hlc;
+use strata_kv::Facts;
 
 /// Keys of a shard whose values are used again.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Uses {
     /// For so long a use need not be noted again, in milliseconds.
     rest_ms: AtomicU64,
+    /// Likewise for a value inside its record. Such notes would be as many as the reads, so they are rarer.
+    inline_rest_ms: AtomicU64,
     keys: Mutex<Vec<Bytes>>,
 }
 
 impl Uses {
-    /// What [`strata_kv::Facts::unused_before_ms`] is at a time.
-    pub(crate) fn unused_before_ms(uses: Option<&Arc<Uses>>, now: Hlc) -> u64 {
-        uses.map_or(0, |uses| now.millis().saturating_sub(uses.rest_ms.load(Ordering::Relaxed)))
+    /// Tells a read at a time which uses it must report.
+    pub(crate) fn tell(uses: Option<&Arc<Uses>>, now: Hlc, facts: &mut Facts) {
+        if let Some(uses) = uses {
+            facts.unused_before_ms = now.millis().saturating_sub(uses.rest_ms.load(Ordering::Relaxed));
+            facts.inline_unused_before_ms = now.millis().saturating_sub(uses.inline_rest_ms.load(Ordering::Relaxed));
+        }
     }
 
     pub(crate) fn note(&self, used: Vec<Bytes>) {
@@ -47,7 +53,9 @@ impl<T> LoopContext<'_, T> {
     /// By the tick, where values move into the bucket.
     pub(crate) fn note_uses(&mut self, replica: &mut Replica<T>) {
         let Some(cold_after_ms) = self.cold_after_ms(replica.shard) else { return };
-        let uses = replica.uses.get_or_insert_with(|| Arc::new(Uses { rest_ms: AtomicU64::new(0), keys: Mutex::default() }));
+        let uses = replica.uses.get_or_insert_default();
+        let moves_rows = self.env.settings.tier.as_ref().is_some_and(|tier| tier.slabs.is_some());
+        uses.inline_rest_ms.store(if moves_rows { cold_after_ms / 2 } else { u64::MAX }, Ordering::Relaxed);
         uses.rest_ms.store(cold_after_ms / limits::FREEZE_LOOKS, Ordering::Relaxed);
         let mut keys = uses.take();
         keys.sort_unstable();

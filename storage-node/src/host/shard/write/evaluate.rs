@@ -220,7 +220,7 @@ impl<T> Replica<T> {
             let mut facts = cx.facts_on_loop(self, queued.random);
             let uses = self.uses.clone().filter(|_| !queued.command.call.spec.is_write());
             facts.shortage = refusals.shortage;
-            facts.unused_before_ms = Uses::unused_before_ms(uses.as_ref(), hlc);
+            Uses::tell(uses.as_ref(), hlc, &mut facts);
             let (reply, mut evaluation) = match self.evaluate_in_memory(cx, &*tablet, &queued, (hlc, facts)) {
                 Ok(evaluated) => evaluated,
                 Err(error @ (ReadError::Cold | ReadError::Long)) => {

@@ -14,7 +14,7 @@ use strata_kv::{
     },
     upkeep::{
         expiry, role,
-        tiering::{self, Uploaded},
+        tiering::{self, Run, Uploaded},
         trim::{self, ForeignKeys},
     },
 };
@@ -28,11 +28,13 @@ pub(crate) enum Maintenance {
     FindDue { from: Bytes, until_ms: u64 },
     /// Put stubs in the place of values that lie in this segment.
     Freeze(Arc<(u32, Segment, Vec<Uploaded>)>),
+    /// Put summaries in the place of rows whose slabs lie in this segment.
+    MoveOut(Arc<(u32, Segment, Vec<Run>)>),
     /// Need these segments no more.
     Detach(Arc<[(u32, Segment)]>),
     /// Forget these segments, whose objects are gone.
     Forget(Arc<[(u32, Segment)]>),
-    /// Bring a value home.
+    /// Bring a value home, or rows of a slab.
     Thaw(Arc<(Wanted, Frame)>),
     /// Note that a value was read from the bucket, and bring it home if it was read before, since this time, in milliseconds since the Unix epoch.
     NoteRead(Arc<ReadValue>, u64),
@@ -48,7 +50,7 @@ pub(crate) enum Maintenance {
 #[derive(Clone, Debug)]
 pub(crate) enum Kept {
     Due(expiry::Step),
-    /// So many values.
+    /// So many values, or runs of slabs.
     Frozen(usize),
     Stream(Box<change_stream::State>),
     Done,
@@ -59,7 +61,7 @@ impl Maintenance {
         match self {
             Maintenance::Due(_) => Purpose::Expiry,
             Maintenance::FindDue { .. } => Purpose::FindDue,
-            Maintenance::Freeze(_) => Purpose::Freeze,
+            Maintenance::Freeze(_) | Maintenance::MoveOut(_) => Purpose::Freeze,
             Maintenance::Detach(_) | Maintenance::Forget(_) => Purpose::RemoveSegments,
             Maintenance::Thaw(_) => Purpose::Thaw,
             Maintenance::NoteRead(..) => Purpose::NoteRead,
@@ -77,6 +79,7 @@ impl Maintenance {
                 expiry::remove_due(view, expiry::Work { from: from.clone(), horizon_ms, ..expiry::Work::of(0) }).map(Kept::Due)
             }
             Maintenance::Freeze(step) => tiering::freeze(view, step.0, &step.1, &step.2).map(Kept::Frozen),
+            Maintenance::MoveOut(step) => tiering::move_out(view, step.0, &step.1, &step.2).map(Kept::Frozen),
             Maintenance::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
             Maintenance::Trim(foreign) => trim::remove(view, foreign).map(|()| Kept::Done),
             Maintenance::Stream { wanted, .. } => role::settle(view, wanted).map(|state| Kept::Stream(state.into())),
@@ -146,6 +149,9 @@ impl<T> Replica<T> {
         if !evaluation.effects.is_empty() {
             self.writes.hlc = evaluation.hlc;
             self.propose_maintenance(cx, round, hlc, evaluation);
+        }
+        if let Kept::Due(due) = &kept {
+            due.wanted.iter().for_each(|wanted| _ = self.begin_thaw(cx, wanted));
         }
         // Where it could not be proposed, nothing more is evaluated until the overlay is empty.
         (!self.writes.must_drain).then_some(kept)

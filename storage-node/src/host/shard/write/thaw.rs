@@ -18,7 +18,6 @@ use crate::{
     limits,
     memory::{Account, Purpose, Reservation},
 };
-use bytes::Bytes;
 use std::{
     ops::ControlFlow,
     sync::{
@@ -37,7 +36,7 @@ use strata_engine::tablet::Tablet;
 use strata_kv::{
     ReadError, View,
     format::{
-        cold::{Frame, Segment, Wanted},
+        cold::{Frame, Segment, Subject, Wanted, WantedRows},
         record::Stub,
     },
     upkeep::tiering,
@@ -86,25 +85,29 @@ pub struct ReadValue {
 }
 
 impl ReadValue {
-    /// None while the values that `node_bytes` counts have used up their share. The shard then hears of a later read.
+    /// None for the slab of a scan, of which nothing comes home. Also none while the values that `node_bytes` counts have used up their
+    /// share: the shard then hears of a later read.
     pub fn admit(account: &Account, node_bytes: &Arc<AtomicU64>, value: Arc<(Wanted, Frame)>) -> Option<Arc<ReadValue>> {
-        let list_bytes = value.1.iter().count() * size_of::<(Bytes, Bytes)>();
-        let memory = ThawMemory::take(account, node_bytes, value.0.stub.bytes.saturating_add(list_bytes as u32))?;
+        if matches!(value.0.subject, Subject::Slab(WantedRows { fingerprints: None, .. })) {
+            return None;
+        }
+        let list_bytes = size_of_val(value.1.records());
+        let memory = ThawMemory::take(account, node_bytes, value.0.open_bytes().saturating_add(list_bytes as u32))?;
         Some(Arc::new(ReadValue { value, _memory: memory }))
     }
 }
 
 /// The request for what a stub names, of a node whose archive lies at `place` and `layout`. None where the name of the segment makes no sense.
-pub fn request_of(wanted: &Wanted, place: &Place, layout: &Layout) -> Option<Call> {
-    let Segment { incarnation, shard, object, origin, .. } = &wanted.segment;
-    let name = Name::Segment(IncarnationId(*incarnation), ShardId(*shard), u64::from(wanted.stub.segment), ObjectId(*object));
+pub fn request_of(stub: Stub, segment: &Segment, place: &Place, layout: &Layout) -> Option<Call> {
+    let Segment { incarnation, shard, object, origin, .. } = segment;
+    let name = Name::Segment(IncarnationId(*incarnation), ShardId(*shard), u64::from(stub.segment), ObjectId(*object));
     let (store, origin) = strata_kv::format::cold::split_origin(origin);
     let store = store.unwrap_or(&place.store).to_owned();
     let (place, key) = match origin.split_once('/') {
         None => (place.clone(), layout.key(name)),
         Some((bucket, path)) => (Place { store, bucket: bucket.to_owned() }, Layout::new(path).ok()?.key(name)),
     };
-    let range = Range::From { offset: wanted.stub.offset.into(), length: u64::from(wanted.stub.bytes).max(1) };
+    let range = Range::From { offset: stub.offset.into(), length: u64::from(stub.bytes).max(1) };
     Some(Call { id: CallId(0), place, request: Request::Get { key, range } })
 }
 
@@ -174,9 +177,11 @@ impl<T> Replica<T> {
         for wanted in &wanted {
             self.begin_thaw(cx, wanted);
         }
-        // Its other keys may be cold too, so it is refused like those behind it. A woken command must not pass its turn on.
+        // Its other keys or members may be cold too, so it is refused like those behind it. A woken command must not pass its turn on.
         let call = &queued.command.call;
-        if queued.woken_by.is_none() && (call.spec.group == "transactions" || call.key_positions().nth(1).is_some()) {
+        let may_need_more =
+            call.spec.group == "transactions" || call.key_positions().nth(1).is_some() || wanted.iter().any(Wanted::is_slab);
+        if queued.woken_by.is_none() && may_need_more {
             return self.writes.push_front(queued);
         }
         cx.env.refuse(queued.command.token, NotDone::Frozen);
@@ -198,9 +203,11 @@ impl<T> Replica<T> {
         let (wanted, result) = tiering::needed_by(call, &mut View::with_facts(&budget, &mut self.writes.overlay, hlc, facts));
         let is_uncached = result == Err(ReadError::Cold) && !budget.lacked_records();
         drop(reader);
-        for wanted in wanted.into_iter().filter(|wanted| wanted.meta_key.len() <= limits::THAW_AHEAD_KEY_BYTES_MAX) {
+        for wanted in wanted.into_iter().filter(|wanted| wanted.key().len() <= limits::THAW_AHEAD_KEY_BYTES_MAX) {
             let ahead = &mut self.writes.thaws_ahead;
-            if ahead.len() < limits::THAWS_AHEAD_MAX && ahead.iter().all(|(known, _)| known.stub != wanted.stub) {
+            if let Some((known, _)) = ahead.iter_mut().find(|(known, _)| known.stub == wanted.stub) {
+                known.absorb(&wanted);
+            } else if ahead.len() < limits::THAWS_AHEAD_MAX {
                 ahead.push_back((wanted, queued.deadline_ms));
             }
         }
@@ -227,15 +234,22 @@ impl<T> Replica<T> {
         }
     }
 
-    /// A command in the queue needs a value from the bucket. Returns false if there is no room for it now.
-    fn begin_thaw(&mut self, cx: &mut LoopContext<'_, T>, wanted: &Wanted) -> bool {
+    /// A command in the queue or a sweep needs a frame from the bucket. Returns false if there is no room for it now.
+    pub(super) fn begin_thaw(&mut self, cx: &mut LoopContext<'_, T>, wanted: &Wanted) -> bool {
         let (stub, tier) = (wanted.stub, cx.env.settings.tier.as_ref());
-        let call = tier.filter(|_| !self.writes.thaws.contains_key(&stub)).and_then(|tier| request_of(wanted, &tier.place, &tier.layout));
-        let Some(call) = call else { return true };
+        match self.writes.thaws.get_mut(&stub) {
+            Some(Thawing::Asked { wanted: asked, .. }) => asked.absorb(wanted),
+            Some(Thawing::Here { step: Maintenance::Thaw(value), .. }) => Arc::make_mut(value).0.absorb(wanted),
+            Some(Thawing::Here { .. }) | None => {}
+        }
+        let tier = tier.filter(|_| !self.writes.thaws.contains_key(&stub));
+        let Some(call) = tier.and_then(|tier| request_of(stub, &wanted.segment, &tier.place, &tier.layout)) else { return true };
         if self.writes.thaws.len() >= limits::THAWS_MAX {
             return false;
         }
-        let Some(memory) = ThawMemory::take(&cx.env.settings.memory, &cx.node.common.thawing_bytes, stub.bytes) else { return false };
+        let Some(memory) = ThawMemory::take(&cx.env.settings.memory, &cx.node.common.thawing_bytes, wanted.open_bytes()) else {
+            return false;
+        };
         self.writes.thaws.insert(stub, Thawing::Asked { wanted: wanted.clone(), memory });
         cx.feed(Feed::FetchFrame { shard: self.shard, stub, call: Box::new(call) });
         true

@@ -11,8 +11,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// The memory of a read beside its values: its request to the bucket, and the thread that makes the reply.
 const READ_BYTES: usize = 32 << 10;
 
-/// The memory of a decoded record beside its bytes. The read and the shard each get a list of keys and values.
-const RECORD_BYTES: usize = 2 * size_of::<(Bytes, Bytes)>();
+/// The memory of a decoded record beside its bytes.
+const RECORD_BYTES: usize = size_of::<(Bytes, Bytes)>();
 
 const TOO_LARGE: ErrorReply = ErrorReply::fixed(
     "OOM the command needs more from the object store than the node's memory limit allows: ask for fewer keys at once, or raise the limit",
@@ -30,7 +30,9 @@ pub(super) struct Admission {
 /// The memory of one read.
 pub(super) struct Admitted {
     reserved: Reservation,
-    _share: OwnedSemaphorePermit,
+    /// The part of that which is for values.
+    value_bytes: usize,
+    share: OwnedSemaphorePermit,
 }
 
 impl Admission {
@@ -40,16 +42,33 @@ impl Admission {
     }
 
     /// Waits for the memory of all values of a command, so that no two commands wait for each other. One that exceeds the share runs alone.
-    pub(super) async fn admit(&self, value_bytes: usize) -> Result<Admitted, ErrorReply> {
+    /// `extended` is what [`Admission::try_extend`] has returned for the same size.
+    pub(super) async fn admit(&self, extended: Option<Admitted>, value_bytes: usize) -> Result<Admitted, ErrorReply> {
         let bytes = value_bytes + READ_BYTES;
         // The reply may need as much again.
         if bytes > self.account.capacity_bytes() / 2 {
             return Err(TOO_LARGE);
         }
-        let share = self.share.clone().acquire_many_owned(bytes.min(self.share_bytes) as u32).await.expect("nobody closes the semaphore");
-        let mut reserved = self.account.reserve(Purpose::Transfers);
-        reserved.grow(bytes).await.map_err(|_| TOO_LARGE)?;
-        Ok(Admitted { reserved, _share: share })
+        let (mut reserved, share, more) = match extended {
+            Some(Admitted { reserved, share, value_bytes: before }) => (reserved, share, value_bytes - before),
+            None => {
+                let share = self.share.clone().acquire_many_owned(self.permits(value_bytes)).await.expect("nobody closes the semaphore");
+                (self.account.reserve(Purpose::Transfers), share, bytes)
+            }
+        };
+        reserved.grow(more).await.map_err(|_| TOO_LARGE)?;
+        Ok(Admitted { reserved, value_bytes, share })
+    }
+
+    /// Gives a read the share for more values, if that is free now. Otherwise the read loses what it had.
+    pub(super) fn try_extend(&self, mut admitted: Admitted, value_bytes: usize) -> Option<Admitted> {
+        let more = self.permits(value_bytes) - self.permits(admitted.value_bytes);
+        admitted.share.merge(self.share.clone().try_acquire_many_owned(more).ok()?);
+        Some(admitted)
+    }
+
+    fn permits(&self, value_bytes: usize) -> u32 {
+        (value_bytes + READ_BYTES).min(self.share_bytes) as u32
     }
 }
 
@@ -69,10 +88,10 @@ mod tests {
     fn a_crowd_of_cold_reads_takes_only_its_share() {
         let admission = Admission::new(Account::new(64 << 20));
         for (bytes, at_once) in [(1 << 20, 7), (9 << 20, 1), (3 << 20, 2)] {
-            let admitted: Vec<Admitted> = (0..100).filter_map(|_| admission.admit(bytes).now_or_never()?.ok()).collect();
+            let admitted: Vec<Admitted> = (0..100).filter_map(|_| admission.admit(None, bytes).now_or_never()?.ok()).collect();
             assert_eq!(admitted.len(), at_once);
             assert!(admission.account.usage().bytes[Purpose::Transfers as usize] >= at_once * bytes);
-            assert!(matches!(admission.admit(40 << 20).now_or_never(), Some(Err(_))), "what can never fit does not wait");
+            assert!(matches!(admission.admit(None, 40 << 20).now_or_never(), Some(Err(_))), "what can never fit does not wait");
         }
     }
 }

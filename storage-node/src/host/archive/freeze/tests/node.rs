@@ -39,10 +39,10 @@ use strata_engine::{
 use strata_kv::{
     AllCounts, Overlay, View, command,
     format::{
-        cold::{Segment, Wanted},
+        cold::{Segment, Subject, Wanted},
         record::Stub,
     },
-    upkeep::tiering::{self, Found, Search, Uploaded},
+    upkeep::tiering::{self, Found, Search, SlabLayout, Uploaded},
 };
 use strata_node_api::{ArchiveClaim, Frozen, Member, MemberRole};
 
@@ -100,6 +100,10 @@ fn bucket_of(first: ClusterDocument, life: LifeId) -> MemoryObjects {
 impl Node {
     /// A node of a restored cluster, with shards that are numbered from 1.
     pub(super) fn new(shards: u64, cold_after_ms: Option<u64>) -> Node {
+        Node::with_slabs(shards, cold_after_ms, None)
+    }
+
+    pub(super) fn with_slabs(shards: u64, cold_after_ms: Option<u64>, slabs: Option<SlabLayout>) -> Node {
         let text = include_str!("../../../../../archive/testdata/format/v1/cluster.json");
         let first = ClusterDocument::decode(text.as_bytes()).expect("it is a fixture");
         let (cluster, incarnation) = (first.cluster.clone(), first.incarnation);
@@ -128,6 +132,7 @@ impl Node {
                 replay_threads: 1,
                 part_bytes: PART_BYTES,
                 cold_after_ms,
+                slabs,
                 read_only: false,
             },
         );
@@ -191,9 +196,7 @@ impl Node {
 
     /// Everything that a shard has: its hot values as `old`, and its cold ones as `sparse`.
     pub(super) fn contents(&self, shard: u64) -> Found {
-        let (from, start, sparse) = (Bytes::new(), Bytes::new(), Arc::new((0..10_000).collect()));
-        let (bytes_max, keys_max) = (usize::MAX, usize::MAX);
-        let search = Search { from, start, now_ms: 0, unused_since_ms: u64::MAX, bytes_max, keys_max, number_min: 0, sparse };
+        let search = Search { sparse: Arc::new((0..10_000).collect()), ..Search::default() };
         tiering::find(&TabletReader(self.tablet(shard)), &search).expect("memory can be read")
     }
 
@@ -222,8 +225,12 @@ impl Node {
     pub(super) fn values_in_own_segments(&self, shard: u64) -> usize {
         let Found { sparse, segments, .. } = self.contents(shard);
         let is_readable = |value: &&Uploaded| {
-            let wanted = Wanted { meta_key: value.meta_key.clone(), stub: value.stub, segment: segments[&value.stub.segment].clone() };
-            let request = request_of(&wanted, &place(), &layout()).expect("the segment has a name").request;
+            let wanted = Wanted {
+                subject: Subject::Payload(value.meta_key.clone()),
+                stub: value.stub,
+                segment: segments[&value.stub.segment].clone(),
+            };
+            let request = request_of(wanted.stub, &wanted.segment, &place(), &layout()).expect("the segment has a name").request;
             let Ok(Response::Bytes { bytes, .. }) = self.bucket.answer(0, request).result else { return false };
             wanted.segment.origin.is_empty() && wanted.segment.detached == Hlc::ZERO && wanted.open(bytes).is_some()
         };
@@ -350,8 +357,8 @@ struct CountingMoment(Box<dyn TabletMoment>, Arc<AtomicUsize>);
 struct CountingRead<'a>(&'a dyn TabletRead, Arc<AtomicUsize>);
 
 impl TabletMoment for CountingMoment {
-    fn read(self: Box<Self>, reader: MomentReader) {
-        let CountingMoment(moment, passed) = *self;
+    fn read(&self, reader: MomentReader) {
+        let (moment, passed) = (&self.0, self.1.clone());
         moment.read(Box::new(move |read| reader(&CountingRead(read, passed))));
     }
 }

@@ -24,7 +24,7 @@ fn with_cold_values(keys: u64, value_bytes: usize) -> Node {
     node
 }
 
-fn send(node: &mut Node, commands: impl IntoIterator<Item = Command<()>>) {
+pub(super) fn send(node: &mut Node, commands: impl IntoIterator<Item = Command<()>>) {
     let room = ReplyRoom::default();
     node.settle(vec![Event::Commands(commands.into_iter().map(|command| Command { room: room.clone(), ..command }).collect())]);
 }
@@ -38,7 +38,7 @@ fn transaction<'a>(lines: impl Iterator<Item = &'a str>) -> Command<()> {
 }
 
 /// The number of values that each round trip fetches, until there is none.
-fn round_trips(node: &mut Node) -> Vec<usize> {
+pub(super) fn round_trips(node: &mut Node) -> Vec<usize> {
     let reads_of_tick = || {
         node.requests.clear();
         node.pass_ticks(1);
