@@ -116,7 +116,19 @@ impl Planted {
 
     /// Whether it can only show where a shard splits.
     pub(crate) fn needs_splits(self) -> bool {
-        matches!(self.rule(), Some(Mistake::LeaseInSplit | Mistake::SlotsUnchecked)) || self.needs_archived_splits()
+        matches!(self.rule(), Some(Mistake::LeaseInSplit | Mistake::SlotsUnchecked | Mistake::TrimSkipsSlabs))
+            || self.needs_archived_splits()
+    }
+
+    /// Whether it can only show where rows move into slabs.
+    pub(crate) fn needs_slabs(self) -> bool {
+        use Mistake::{
+            CensusSkipsSlabs, FetchErrorIsAbsent, FrameWithoutSlabs, GoneRowTaken, HomeKeepsFingerprint, MovedOverWrite, RangeKeepsSummary,
+            StaleRowComesHome, StepIgnoresFlush, SummaryBeforeUpload, TrimSkipsSlabs, WrittenWhileCold,
+        };
+        let of_rows = [FetchErrorIsAbsent, GoneRowTaken, HomeKeepsFingerprint, MovedOverWrite, StaleRowComesHome, WrittenWhileCold];
+        let of_ranges = [FrameWithoutSlabs, RangeKeepsSummary, StepIgnoresFlush, TrimSkipsSlabs];
+        self.rule().is_some_and(|rule| [&of_rows[..], &of_ranges, &[CensusSkipsSlabs, SummaryBeforeUpload]].concat().contains(&rule))
     }
 
     /// Whether only the applications can show it.
@@ -232,6 +244,7 @@ impl Planted {
             || self.needs_second_cluster()
             || matches!(self.rule(), Some(Mistake::ArchiveAwaitsClocks | Mistake::JoinedStoresKept | Mistake::PublishedRestoreAbandoned))
             || self.needs_archived_splits()
+            || self.needs_slabs()
             || self.needs_table()
             || self.rule().is_some_and(|rule| of_tier.contains(&rule))
     }

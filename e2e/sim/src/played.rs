@@ -68,6 +68,8 @@ pub struct Counts {
     pub follower_reads: u64,
     /// Values that clients read from the bucket.
     pub cold_reads: u64,
+    /// The slabs among those.
+    pub slab_reads: u64,
     /// Restored tablets that were compared with their parents.
     pub restored_tablets: u64,
     /// Loads that clients saw replace the named table.

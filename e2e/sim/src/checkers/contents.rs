@@ -15,6 +15,7 @@ use strata_kv::{
     format::{
         change_stream::{Change, NoteKind, Position, Role, State, end_of},
         record::{self, Body, Chunks, Collection, Elements, Payload, Prefix, Record},
+        slab,
     },
 };
 
@@ -59,10 +60,20 @@ pub(crate) fn is_within(key: &[u8], slots: SlotRange) -> bool {
     record::place(key).is_some_and(|(slot, _)| key[0] < record::DATABASES && slots.contains(slot))
 }
 
+/// Only that step writes both a summary and the row of a segment.
+fn moves_rows_out(effects: &[Effect]) -> bool {
+    let puts = |is_wanted: fn(&[u8]) -> bool| effects.iter().any(|effect| matches!(effect, Effect::Put { key, .. } if is_wanted(key)));
+    puts(|key| record::split_segment_key(key).is_some()) && puts(|key| slab::split_index_key(key).is_some())
+}
+
 impl Table {
     /// Writes the rows of a command. Returns the last record of each key that it has touched, or none where that is gone.
     fn write(&mut self, slots: SlotRange, effects: &[Effect]) -> BTreeMap<Bytes, Option<Bytes>> {
         let mut records = BTreeMap::new();
+        // Rows that move into slabs stay what they are, which shows when they come home.
+        if moves_rows_out(effects) {
+            return records;
+        }
         for effect in effects.iter().cloned() {
             match effect {
                 Effect::Put { key, .. } | Effect::Delete { key, .. } if !is_within(&key, slots) => {}

@@ -15,7 +15,14 @@ use std::{
 use strata_archive::Cut;
 use strata_base::{Hlc, ShardId, SlotRange, TableId};
 use strata_engine::tablet::{MemoryTablet, Tablet, TabletFamily};
-use strata_kv::{AllCounts, format::record, testing::check_structure};
+use strata_kv::{
+    AllCounts, Family,
+    format::{
+        record,
+        slab::{self, Summary},
+    },
+    testing::check_structure,
+};
 use strata_node::descriptor::{APPLIED_KEY, Applied};
 use strata_node_api::{ComparisonReport, ComparisonState, ShardReport, ShardRole};
 
@@ -107,7 +114,7 @@ impl ReplicaChecker {
             return Err(Check::Clock.says(format!("shard {shard} on node {node} lives {ahead} ms ahead of the true time")));
         }
         // Behind all databases lie side records, and what the shard knows of its segments.
-        let mut metas = 0;
+        let mut metas: u64 = slabs_of_records(&tablet).iter().map(|summary| summary.live_rows() as u64).sum();
         tablet.for_each_record(TabletFamily::Meta, |key, _| metas += u64::from(key[0] < strata_kv::format::record::DATABASES));
         if metas != replica.keys {
             let counted = replica.keys;
@@ -185,11 +192,20 @@ impl ReplicaChecker {
 
 /// Whether a tablet has a key outside these slots.
 pub(crate) fn has_foreign_keys(tablet: &MemoryTablet, slots: SlotRange) -> bool {
-    let mut has_some = false;
-    tablet.for_each_record(TabletFamily::Meta, |key, _| {
-        has_some |= key[0] < record::DATABASES && record::place(key).is_some_and(|(slot, _)| !slots.contains(slot));
-    });
+    let is_foreign = |key: &[u8]| key[0] < record::DATABASES && record::place(key).is_some_and(|(slot, _)| !slots.contains(slot));
+    let mut has_some = slabs_of_records(tablet).iter().any(|summary| is_foreign(&summary.last));
+    tablet.for_each_record(TabletFamily::Meta, |key, _| has_some |= is_foreign(key));
     has_some
+}
+
+fn slabs_of_records(tablet: &MemoryTablet) -> Vec<Summary> {
+    let mut summaries = Vec::new();
+    tablet.for_each_record(TabletFamily::Data, |key, value| {
+        if let Some((Family::Meta, _)) = slab::split_index_key(key) {
+            summaries.extend(Summary::decode(key, value).expect("a leader writes valid summaries"));
+        }
+    });
+    summaries
 }
 
 /// Unlike `get`, this works where the disk has rotted.
@@ -200,7 +216,10 @@ fn applied_of(tablet: &MemoryTablet) -> Option<Applied> {
 
 fn structure(tablet: &MemoryTablet, slots: SlotRange, counts: &AllCounts) -> Result<(), String> {
     let mut families = TabletFamily::CONTENT.map(|family| tablet.records(family));
-    let is_kept = |key: &[u8]| record::SideKind::of(key).is_some() || record::place(key).is_none_or(|(slot, _)| slots.contains(slot));
+    let is_kept = |key: &[u8]| {
+        let key = slab::split_index_key(key).map_or(key, |(_, row_key)| row_key);
+        record::SideKind::of(key).is_some() || record::place(key).is_none_or(|(slot, _)| slots.contains(slot))
+    };
     // What a split has left of the other half goes when it is due. A due entry names its key behind a time and a kind.
     for (family, offset) in [(TabletFamily::Data, 0), (TabletFamily::Due, 9)] {
         families[family as usize].retain(|(key, _)| is_kept(&key[offset..]));

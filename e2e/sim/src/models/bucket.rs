@@ -69,6 +69,7 @@ pub(crate) fn settings(options: &Options) -> TierSettings {
         replay_threads: 1,
         part_bytes: options.part_bytes.unwrap_or(PART_BYTES),
         cold_after_ms: options.cold_after_millis,
+        slabs: options.slabs.map(|slabs| slabs.layout()),
         read_only: false,
     }
 }

@@ -26,7 +26,8 @@ pub(crate) fn ask_whole(tablet: &Arc<dyn Tablet>, bucket: Option<&Bucket>, hlc: 
                     "a key needs a value of segment {}, which counts as garbage",
                     wanted.stub.segment
                 );
-                let frame = bucket.and_then(|bucket| wanted.open(held(bucket, &wanted)?)).expect("the bucket has every frozen value");
+                let frame =
+                    bucket.and_then(|bucket| wanted.open(held(bucket, &wanted)?)).expect("the bucket has every frozen value and slab");
                 frames.push((wanted.stub, Arc::new(frame)));
             }
             Err(Failure::Read(error)) => panic!("the tablet can be read: {error}"),
@@ -36,7 +37,11 @@ pub(crate) fn ask_whole(tablet: &Arc<dyn Tablet>, bucket: Option<&Bucket>, hlc: 
 
 /// The bytes that a stub names, whatever the store would answer.
 fn held(bucket: &Bucket, wanted: &Wanted) -> Option<Bytes> {
-    let Request::Get { key, range: Range::From { offset, length } } = request_of(wanted, &place(), &layout())?.request else { return None };
+    let Request::Get { key, range: Range::From { offset, length } } =
+        request_of(wanted.stub, &wanted.segment, &place(), &layout())?.request
+    else {
+        return None;
+    };
     let object = bucket.store.inner().peek(&key)?;
     object.get(offset as usize..(offset + length) as usize).map(Bytes::copy_from_slice)
 }

@@ -59,7 +59,7 @@ impl Writer {
             cluster.shards.iter().filter_map(|(shard, _)| Some((*shard, cluster.leader(*shard)?))).collect();
         self.sent.retain(|(sent_at, key)| {
             let shard = cluster.shard_of(key);
-            let holds = |node: usize| cluster.nodes[node].disk.tablets.newest(shard).is_some_and(|tablet| has_key(tablet, key));
+            let holds = |node: usize| cluster.nodes[node].disk.tablets.newest(shard).is_some_and(|tablet| has_key(cluster, tablet, key));
             let Some((_, leader)) = leaders.get(&shard).filter(|(node, _)| holds(*node)) else { return now < sent_at + STOPPED_AFTER };
             self.applied.insert(key.clone(), (shard, leader.applied));
             self.applied_at = now;
@@ -207,7 +207,10 @@ fn check_restore(first: &Simulation, second: &Simulation, writers: &[Writer; 2])
     let (store, plan) = (bucket_of(&first.cluster).store.inner(), latest_plan(first, second)?);
     let tablets: Result<Vec<_>, _> = plan.shards.iter().map(|shard| restores::restore(store, shard)).collect();
     let tablets = tablets.map_err(|error| Check::Restore.says(format!("the path of two clusters cannot be restored: {error}")))?;
-    let lost = writers.iter().flat_map(|writer| &writer.confirmed).find(|key| !tablets.iter().any(|tablet| has_key(tablet.clone(), key)));
+    let lost = writers
+        .iter()
+        .flat_map(|writer| &writer.confirmed)
+        .find(|key| !tablets.iter().any(|tablet| has_key(&first.cluster, tablet.clone(), key)));
     lost.map_or(Ok(()), |key| Err(Check::Promise.says(format!("{key} was called archived, and a restore lacks it"))))
 }
 
@@ -231,7 +234,7 @@ fn bucket_of(cluster: &Cluster) -> &Bucket {
     cluster.bucket.as_ref().expect("the run has a bucket")
 }
 
-fn has_key(tablet: Arc<dyn Tablet>, key: &str) -> bool {
+fn has_key(cluster: &Cluster, tablet: Arc<dyn Tablet>, key: &str) -> bool {
     let call = command::parse(vec!["exists".into(), key.to_owned().into()]).expect("it is well-formed");
-    ask_whole(&tablet, None, Hlc::ZERO, &call) == Reply::Integer(1)
+    ask_whole(&tablet, cluster.bucket.as_ref(), Hlc::ZERO, &call) == Reply::Integer(1)
 }

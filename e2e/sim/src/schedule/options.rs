@@ -9,7 +9,7 @@ use crate::{
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 use strata_archive::store::PerMille;
-use strata_kv::Layout;
+use strata_kv::{Layout, upkeep::tiering::SlabLayout};
 use strata_node::limits;
 use strata_node_api::Durability;
 
@@ -67,6 +67,9 @@ pub struct Options {
     /// After how long without use values move into the bucket, in milliseconds, where they do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cold_after_millis: Option<u64>,
+    /// How rows are cut into slabs, where they move too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slabs: Option<TinySlabs>,
     /// For how long every moment must stay restorable, in milliseconds, where not all of them do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention_millis: Option<u64>,
@@ -154,6 +157,33 @@ impl Options {
     /// Whether there are operators, and nodes to which they may move replicas.
     pub(crate) fn has_room_to_move(&self) -> bool {
         self.operator.is_some() && self.nodes > self.replicas
+    }
+}
+
+/// Slabs so small that a few keys fill many, and that fingerprints collide.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TinySlabs {
+    /// Maximum number of rows in one.
+    pub rows: usize,
+    /// The length of fingerprints.
+    pub fingerprint_bits: u8,
+    /// A larger payload than this moves as slabs.
+    pub frame_bytes: usize,
+}
+
+impl TinySlabs {
+    pub(crate) fn draw(rng: &mut Rng) -> TinySlabs {
+        TinySlabs {
+            rows: rng.usize(2..=4),
+            fingerprint_bits: if rng.u8(..4) > 0 { 2 } else { 24 },
+            frame_bytes: [0, 60, 150][rng.usize(..3)],
+        }
+    }
+
+    pub(crate) fn layout(self) -> SlabLayout {
+        let TinySlabs { rows: rows_max, fingerprint_bits, frame_bytes: frame_bytes_max } = self;
+        SlabLayout { rows_max, fingerprint_bits, frame_bytes_max, bytes_min: 0, newest_entries: 1, ..SlabLayout::default() }
     }
 }
 
@@ -352,6 +382,7 @@ impl Options {
             command_bound: None,
             value_bytes: None,
             cold_after_millis: None,
+            slabs: None,
             retention_millis: None,
             sweeps_earlier: false,
             has_many_backups: false,

@@ -99,12 +99,13 @@ pub(super) fn read_bucket(
     let now_ms = cx.now() / MILLI;
     let shard = read.shard();
     for wanted in wanted {
-        let request = request_of(&wanted, &place(), &layout()).map(|call| call.request);
+        let request = request_of(wanted.stub, &wanted.segment, &place(), &layout()).map(|call| call.request);
         let answered = cluster.bucket.as_ref().zip(request).map(|(bucket, request)| bucket.store.answer(now_ms, request).result);
         let Some(frame) = answered.and_then(|answered| opened(&wanted, &answered)) else {
             return observer.command_done(cx, cluster, read.into_token(), &Outcome::NotDone(NotDone::Frozen));
         };
         cx.counts.cold_reads += 1;
+        cx.counts.slab_reads += u64::from(wanted.is_slab());
         read = read.with_frame(wanted.stub, Arc::new(frame.clone()));
         if let Some(value) = ReadValue::admit(&Account::default(), &Arc::default(), Arc::new((wanted, frame))) {
             cluster.nodes[node].arrive(cx, Event::FrozenRead { shard, value });

@@ -148,6 +148,20 @@ fn cold_values_move_to_the_bucket_and_are_read() -> Result<(), Failure> {
 }
 
 #[test]
+fn rows_move_into_slabs_and_are_read() -> Result<(), Failure> {
+    check(
+        with_one_loss,
+        |options| {
+            options.operator.is_none()
+                && options.slabs.is_some()
+                && options.splits.is_some()
+                && matches!(options.cold_after_millis, Some(..1_000))
+        },
+        |of| of.slab_reads > 0 && of.restores > 0,
+    )
+}
+
+#[test]
 fn loads_replace_a_table() -> Result<(), Failure> {
     check(with_one_loss, |options| options.has_table && options.adds_archive_micros.is_none() && !options.is_lost_amid, |of| of.loads > 0)
 }

@@ -4,7 +4,7 @@ use crate::{
     planted::Planted,
     schedule::{
         fault::{Fault, Loss, Mishap, TimedFault},
-        options::{CommandBound, Options, StreamOptions},
+        options::{CommandBound, Options, StreamOptions, TinySlabs},
         run::Run,
     },
     time::SECOND,
@@ -45,6 +45,16 @@ pub(crate) fn draw_splits(options: &mut Options, planted: Option<Planted>, rng: 
     if matches!(planted.and_then(Planted::rule), Some(Mistake::SharedSegmentDeleted | Mistake::LentSegmentDetached)) {
         (options.cold_after_millis, options.retention_millis) = (Some(256), Some(500));
     }
+}
+
+/// Lets rows move in half of the runs with tiering. Other mutants than those of slabs are looked for without.
+pub(crate) fn draw_slabs(options: &mut Options, planted: Option<Planted>, rng: &mut Rng) {
+    let is_needed = planted.is_some_and(Planted::needs_slabs);
+    if is_needed && options.store.is_some() {
+        options.cold_after_millis = Some(1 << rng.u32(6..10));
+    }
+    let has_slabs = options.cold_after_millis.is_some() && (is_needed || (planted.is_none() && rng.bool()));
+    options.slabs = has_slabs.then(|| TinySlabs::draw(rng));
 }
 
 /// Chooses whether the applications run, and the durability of the default table.

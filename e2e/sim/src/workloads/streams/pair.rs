@@ -17,10 +17,14 @@ use crate::{
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{FeatureLevel, Hlc, PeerId, ShardId, SlotRange, StreamRole, TableId};
-use strata_engine::tablet::{Tablet, TabletFamily};
+use strata_engine::tablet::Tablet;
 use strata_kv::{
-    Counts, Reply, command,
-    format::{change_stream::Role, record},
+    Counts, Reply,
+    command::{self, Call},
+    format::{
+        change_stream::Role,
+        record::{self, Keyspace},
+    },
 };
 use strata_node_api::{Catalog, Member, MemberRole, Split, Table, TableShard, TableState};
 
@@ -119,14 +123,25 @@ pub(super) fn is_equal(cx: &Context, cluster: &Cluster, committed: &CommittedLog
     (east_counts == west_counts).then_some(()).ok_or_else(|| format!("the pair counts {east_counts:?} and {west_counts:?}"))
 }
 
+/// The keys of all databases, expired or not, on the volume and in slabs.
+fn meta_keys(cluster: &Cluster, tablet: &Arc<dyn Tablet>) -> Vec<Bytes> {
+    let of_database = |database| {
+        let keyspace = Keyspace { database, ..Keyspace::default() };
+        let call = Call { keyspace, ..command::parse(vec!["keys".into(), "*".into()]).expect("it is well-formed") };
+        let Reply::Array(keys) = ask_whole(tablet, cluster.bucket.as_ref(), Hlc::from_millis(1), &call) else { panic!("KEYS lists keys") };
+        keys.into_iter().filter_map(move |key| if let Reply::Bulk(key) = key { Some(keyspace.meta_key(&key)) } else { None })
+    };
+    (0..record::DATABASES).flat_map(of_database).collect()
+}
+
 fn read_table(cluster: &Cluster, table: TableId) -> Option<(Counts, BTreeMap<Bytes, Vec<Reply>>)> {
     let (mut counts, mut values) = (Counts::default(), BTreeMap::new());
     for shard in cluster.catalog().table(table)?.shard_ids() {
         let (node, leader) = cluster.leader(shard)?;
         let tablet = cluster.nodes[node].disk.tablets.newest(shard)?;
         counts += Counts { keys: leader.keys, expires: leader.expires };
-        let (records, tablet): (_, Arc<dyn Tablet>) = (tablet.records(TabletFamily::Meta), tablet);
-        for (key, _) in records.into_iter().filter(|(key, _)| is_within(key, leader.slots)) {
+        let tablet: Arc<dyn Tablet> = tablet;
+        for key in meta_keys(cluster, &tablet).into_iter().filter(|key| is_within(key, leader.slots)) {
             let read = |line: &'static str| {
                 let mut words: Vec<Bytes> = line.split(' ').map(Bytes::from).collect();
                 words.insert(1, Bytes::copy_from_slice(record::user_key(&key).unwrap_or_default()));
@@ -136,7 +151,7 @@ fn read_table(cluster: &Cluster, table: TableId) -> Option<(Counts, BTreeMap<Byt
                 ask_whole(&tablet, cluster.bucket.as_ref(), Hlc::from_millis(1), &call)
             };
             let replies = READS.into_iter().map(read).collect();
-            values.insert(key.into(), replies);
+            values.insert(key, replies);
         }
     }
     Some((counts, values))
