@@ -207,6 +207,9 @@ pub trait Tablet: Send + Sync {
     /// The size of its files, in bytes. Waits for no disk.
     fn file_bytes(&self) -> u64;
 
+    /// A key at a random place in the files of the meta family, if there are any. Where many keys lie is the likelier. Waits for no disk.
+    fn sample_key(&self, random: u64) -> Option<Bytes>;
+
     /// About how many bytes the meta and the data family have in each of two sets of ranges. Waits for no disk: the estimate is made in the
     /// background, so each call returns the one that an earlier call has asked for.
     fn estimate_bytes(&self, halves: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]>;

@@ -213,6 +213,10 @@ impl Tablet for CachedTablet {
         self.tablet.file_bytes()
     }
 
+    fn sample_key(&self, random: u64) -> Option<Bytes> {
+        self.tablet.sample_key(random)
+    }
+
     fn attachment(&self) -> Option<&Attachment> {
         self.tablet.attachment()
     }

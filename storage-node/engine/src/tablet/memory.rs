@@ -382,6 +382,11 @@ impl Tablet for MemoryTablet {
         self.attachment().filter(|_| supply == Supply::Finish).map_or(Ok(()), |attachment| attachment.arrived(name, || Ok(())))
     }
 
+    fn sample_key(&self, random: u64) -> Option<Bytes> {
+        let keys = &self.lock().flushed[TabletFamily::Meta as usize];
+        keys.iter().nth(random.checked_rem(keys.len() as u64)? as usize).map(|(key, _)| Bytes::copy_from_slice(key))
+    }
+
     fn file_bytes(&self) -> u64 {
         let State { flushed, flushed_bytes, .. } = &mut *self.lock();
         let records = flushed.iter().flat_map(|family| family.iter());

@@ -508,6 +508,12 @@ impl Tablet for RocksTablet {
         !self.disowned().is_empty()
     }
 
+    fn sample_key(&self, random: u64) -> Option<Bytes> {
+        let mut files = self.live_files().ok()?;
+        files.retain(|file| file.column_family_name == TabletFamily::Meta.name());
+        files.swap_remove(random.checked_rem(files.len() as u64)? as usize).start_key.map(Bytes::from)
+    }
+
     fn file_bytes(&self) -> u64 {
         self.sum_of(LIVE_SST_FILES_SIZE.as_c_str()) + self.number(TabletFamily::Data, LIVE_BLOB_FILES_SIZE)
     }

@@ -12,6 +12,9 @@ use std::{
     sync::{MutexGuard, PoisonError},
 };
 
+/// The families whose keys begin with a slot.
+const FAMILIES: [TabletFamily; 2] = [TabletFamily::Meta, TabletFamily::Data];
+
 impl RocksTabletStore {
     /// Compacts the disowned ranges of every tablet that has no key left in them. After a failure, the next call tries again. Waits for the disk.
     pub fn compact_disowned(&self, measure: &dyn Fn() -> DiskSpace) -> Result<(), EngineError> {
@@ -26,8 +29,8 @@ impl RocksTablet {
 
     fn compact_disowned(&self, measure: &dyn Fn() -> DiskSpace) -> Result<(), EngineError> {
         let (ranges, mut has_keys) = (self.disowned().clone(), false);
-        for (from, to) in &ranges {
-            self.scan(TabletFamily::Meta, from, to, &mut |_, _| {
+        for (family, (from, to)) in FAMILIES.into_iter().flat_map(|family| ranges.iter().map(move |range| (family, range))) {
+            self.scan(family, from, to, &mut |_, _| {
                 has_keys = true;
                 ControlFlow::Break(())
             })?;
@@ -39,7 +42,7 @@ impl RocksTablet {
         let failures = || self.db.property_int_value(BACKGROUND_ERRORS).map_err(EngineError::failed("cannot compact a tablet"));
         let failures_before = failures()?;
         self.flush()?;
-        for family in [TabletFamily::Meta, TabletFamily::Data] {
+        for family in FAMILIES {
             ranges.iter().for_each(|(from, to)| self.db.compact_range_cf(self.family(family), Some(from), Some(to)));
         }
         self.rewrite_blobs_with_garbage(measure())?;
