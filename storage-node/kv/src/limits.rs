@@ -106,8 +106,15 @@ pub const SUMMARIES_REMOVED_BY_KEY_MAX: usize = 64;
 /// The pause of a sweep that waits for slabs, in milliseconds.
 pub const SWEEP_PAUSE_MILLIS: u64 = 1_000;
 
+/// Pause of such a sweep while the volume is too full for its slabs, in milliseconds.
+pub const SWEEP_FULL_PAUSE_MILLIS: u64 = 600_000;
+
 /// Maximum number of slabs that one step of a sweep asks for.
 pub const SWEEP_SLABS_MAX: usize = 32;
+
+/// The sweep of a sorted set with so many members trusts fingerprints, and so keeps one stale row in 65,000. In a smaller set, such rows
+/// could be enough to begin the sweep again.
+pub const SWEEP_GUESSES_FROM_MEMBERS: u64 = 1_024;
 
 /// Members whose names take more than this fraction of [`EFFECT_BYTES_MAX`] are removed by a range, and so many bytes of a list are not shifted.
 pub const REMOVED_BY_KEY_SHARE: usize = 12;

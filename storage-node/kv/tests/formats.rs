@@ -13,6 +13,7 @@ use strata_kv::{
         library::Library,
         rdb::{self, Dumped},
         record::{self, Body, Due, Elements, Kind, Payload, Prefix, Record, StreamState, Stub},
+        slab::{self, Summary},
     },
     testing::MapStore,
     upkeep::tiering::name_origins,
@@ -144,6 +145,28 @@ fn frozen_values_of_version_1_mean_what_they_meant() {
         };
         assert_eq!(found, meaning);
     }
+}
+
+#[test]
+fn slabs_of_version_1_mean_what_they_meant() {
+    let last_slab = std::cell::RefCell::new(Frame::default());
+    check_fixture("testdata/format/v2/slabs.txt", |encoded| {
+        let Some((key, value)) = encoded.split_once(' ') else {
+            last_slab.replace(slab::decode(&unhex(encoded)).expect("an old slab decodes"));
+            return last_slab
+                .borrow()
+                .iter()
+                .fold("slab".to_owned(), |text, (key, value)| format!("{text} {}={}", hex(key), quoted(value)));
+        };
+        let (key, value) = (unhex(key), unhex(value.trim_matches('-')));
+        let Some(summary) = Summary::decode(&key, &value).expect("an old summary decodes") else { return "payload marker".to_owned() };
+        assert_eq!((hex(&summary.key()), hex(&summary.encode())), (hex(&key), hex(&value)));
+        let holds: Vec<bool> = last_slab.borrow().iter().map(|(key, _)| summary.may_hold(key)).collect();
+        let (first, last, place) = (hex(&summary.first), hex(&summary.last), meaning_of_payload(&Payload::Frozen(summary.stub)));
+        let sizes = format!("rows_bytes={} live={}/{}", summary.rows_bytes, summary.live_rows(), summary.rows());
+        format!("summary {:?} {first}..={last} {place} {sizes} holds={holds:?}", summary.family)
+    });
+    assert_eq!(hex(slab::SHARD_MARKER), "ff000400000000");
 }
 
 #[test]

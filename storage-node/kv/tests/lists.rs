@@ -16,6 +16,8 @@ use strata_kv::{
 struct Counting {
     store: MapStore,
     visited: Cell<usize>,
+    /// Reads of the marker that says whether the shard has slabs. They are not among the visited records.
+    marker_reads: Cell<usize>,
 }
 
 impl Counting {
@@ -29,7 +31,8 @@ impl Counting {
 
 impl Read for Counting {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, ReadError> {
-        self.visited.set(self.visited.get() + 1);
+        let count = if key == strata_kv::format::slab::SHARD_MARKER { &self.marker_reads } else { &self.visited };
+        count.set(count.get() + 1);
         self.store.get(family, key)
     }
 
@@ -63,11 +66,13 @@ impl Shard {
         let call = command::parse(words).expect("a well-formed call");
         self.hlc = self.hlc.next(1_700_000_000_000);
         self.tablet.visited.set(0);
+        self.tablet.marker_reads.set(0);
         let mut overlay = Overlay::default();
         overlay.begin_round();
         let facts = Facts { level: FeatureLevel::NEWEST, counts: self.tablet.store.counts, layout: self.layout, ..Facts::default() };
         let mut view = View::with_facts(&self.tablet, &mut overlay, self.hlc, facts);
         let reply = call.evaluate(&mut view);
+        assert!(self.tablet.marker_reads.get() <= 1, "{line:.40} reads the marker more than once");
         let evaluation = view.finish();
         (self.hlc, self.effects) = (evaluation.hlc, evaluation.effects);
         self.effects.iter().for_each(|effect| self.tablet.store.apply(effect));

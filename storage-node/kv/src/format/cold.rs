@@ -7,6 +7,7 @@
 //! ```
 
 use super::{record::Stub, slab};
+use crate::Family;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::sync::Arc;
 use strata_base::Hlc;
@@ -171,6 +172,16 @@ impl Wanted {
     /// Whether it is a slab.
     pub fn is_slab(&self) -> bool {
         matches!(self.subject, Subject::Slab(_))
+    }
+
+    /// Whether it is a slab that is wanted for a range of rows, and not for single keys.
+    pub fn is_range(&self) -> bool {
+        matches!(self.subject, Subject::Slab(WantedRows { fingerprints: None, .. }))
+    }
+
+    /// Whether it is a slab of a payload's rows, and not of records.
+    pub fn has_elements(&self) -> bool {
+        self.is_slab() && matches!(slab::split_index_key(self.key()), Some((Family::Data, _)))
     }
 
     /// The key of the record or summary that names the frame.

@@ -1,9 +1,6 @@
 //! Effects: what evaluation decided, as bytes.
 
-use crate::format::{
-    change_stream::Note,
-    record::{DATABASES, Prefix},
-};
+use crate::format::{change_stream::Note, record::Prefix, slab};
 use bytes::Bytes;
 use strata_base::Hlc;
 
@@ -110,7 +107,9 @@ impl Effect {
         match self {
             Effect::Put { family: Family::Data, key, .. }
             | Effect::Delete { family: Family::Data, key }
-            | Effect::DeleteRange { family: Family::Data, from: key, .. } => Prefix::of(key).filter(|_| key[0] < DATABASES),
+            | Effect::DeleteRange { family: Family::Data, from: key, .. } => {
+                Prefix::of(key).filter(|_| slab::split_index_key(key).is_none())
+            }
             _ => None,
         }
     }

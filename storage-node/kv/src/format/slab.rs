@@ -222,7 +222,7 @@ impl Summary {
     }
 
     /// Whether a key within its bounds may live there.
-    pub(crate) fn may_hold(&self, key: &[u8]) -> bool {
+    pub fn may_hold(&self, key: &[u8]) -> bool {
         let wanted = self.fingerprint_of(key);
         self.fingerprints().any(|fingerprint| fingerprint == wanted)
     }
@@ -230,6 +230,14 @@ impl Summary {
     /// The row at a place has left the slab.
     pub(crate) fn forget(&mut self, nth: usize) {
         self.fingerprints.as_chunks_mut::<FINGERPRINT_BYTES>().0.get_mut(nth).into_iter().for_each(|fingerprint| fingerprint.fill(0));
+    }
+
+    /// Every row with the fingerprint of a key has left the slab.
+    pub(crate) fn forget_key(&mut self, key: &[u8]) {
+        let wanted = self.fingerprint_of(key);
+        let places: Vec<usize> =
+            self.fingerprints().enumerate().filter(|(_, fingerprint)| *fingerprint == wanted).map(|(nth, _)| nth).collect();
+        places.into_iter().for_each(|nth| self.forget(nth));
     }
 
     fn fingerprints(&self) -> impl Iterator<Item = u32> {

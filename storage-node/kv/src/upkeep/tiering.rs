@@ -7,7 +7,7 @@
 //! ```
 //!
 //! - A payload that lies apart from its record moves as one frame ([`Payload`]). The key stays, with its type, length and expire time.
-//! - Where [rows move](Search::moves_rows), small records move into [slabs](slab). So do idle payloads that are too large for a frame, and the old
+//! - Where [rows move](Search::moves_rows), small records move into [slabs](crate::format::slab). So do idle payloads that are too large for a frame, and the old
 //!   entries of streams: [`find`] chooses the rows, [`merge()`] makes the slabs, and [`move_out`] puts their summaries in place.
 //! - The leader runs [`freeze`], [`move_out`], [`thaw`] and [`note_read`] as commands of its own, like [`crate::upkeep::expiry::remove_due`]. They change a key only if it is as it was
 //!   when somebody looked, and leave its HLC alone: nobody who watches a key sees them.
@@ -19,6 +19,7 @@ mod frames;
 mod merge;
 mod moves;
 mod pieces;
+mod salvage;
 mod search;
 mod wanted;
 
@@ -26,6 +27,7 @@ pub use census::{Census, Live};
 pub use merge::{Run, merge};
 pub use moves::move_out;
 pub use pieces::Piece;
+pub use salvage::repair_index;
 pub use search::{Found, Old, Position, Search, SlabLayout, find, random_start};
 pub use wanted::{needed_by, wanted_by};
 
@@ -34,7 +36,6 @@ use crate::{
     format::{
         cold::{Frame, MINUTE_MILLIS, Segment, Subject, Wanted, minute_of, split_origin},
         record::{self, Payload, Record, Stub},
-        slab,
     },
 };
 use bytes::Bytes;
@@ -139,10 +140,7 @@ pub fn forget(view: &mut View<'_>, removed: &[(u32, Segment)]) -> Result<(), Fai
 pub fn thaw(view: &mut View<'_>, wanted: &Wanted, frame: &Frame) -> Result<bool, Failure> {
     let meta_key = match &wanted.subject {
         Subject::Payload(meta_key) => meta_key,
-        Subject::Slab(rows) => {
-            let is_whole = matches!(slab::split_index_key(&rows.index_key), Some((Family::Data, _)));
-            return moves::bring_home(view, (wanted.stub, rows), frame, is_whole);
-        }
+        Subject::Slab(rows) => return moves::bring_home(view, (wanted.stub, rows), frame, wanted.has_elements()),
     };
     let Some(record) = frozen_record(view, meta_key, wanted.stub)? else { return Ok(false) };
     let id = view.write_payload(meta_key, frame)?;
@@ -151,13 +149,12 @@ pub fn thaw(view: &mut View<'_>, wanted: &Wanted, frame: &Frame) -> Result<bool,
     Ok(true)
 }
 
-/// A client has read a frame from the bucket. Rows that it has looked up come home, and those of a scan do not.
+/// A client has read a frame from the bucket. Rows that it has looked up come home, or the whole slab if it has read a range.
 ///
 /// Of a payload the first read is noted, and the next one since `since_ms`, in milliseconds since the Unix epoch, brings it home.
 pub fn note_read(view: &mut View<'_>, wanted: &Wanted, frame: &Frame, since_ms: u64) -> Result<(), Failure> {
     let meta_key = match &wanted.subject {
         Subject::Payload(meta_key) => meta_key,
-        Subject::Slab(rows) if rows.fingerprints.is_none() => return Ok(()),
         Subject::Slab(rows) => return moves::bring_home(view, (wanted.stub, rows), frame, false).map(drop),
     };
     let Some(record) = frozen_record(view, meta_key, wanted.stub)? else { return Ok(()) };
@@ -174,7 +171,8 @@ pub fn note_uses(view: &mut View<'_>, meta_keys: &[Bytes]) -> Result<(), Failure
     for meta_key in meta_keys {
         let record = view.load_local(meta_key)?;
         let is_local = |record: &Record| !matches!(record.body.payload(), Some(Payload::Frozen(_)));
-        if let Some(record) = record.filter(|record| is_local(record) && record.read_minute < minute) {
+        let is_older = |record: &Record| record.read_minute.max(Some(minute_of(record.hlc.millis()))) < minute;
+        if let Some(record) = record.filter(|record| is_local(record) && is_older(record)) {
             view.amend(meta_key, Record { read_minute: minute, ..record })?;
         }
     }
@@ -249,7 +247,8 @@ mod tests {
         }
         let (mut firsts, mut orders) = (BTreeSet::new(), BTreeSet::new());
         for keys_max in (1..=40).cycle().take(400) {
-            let (start, mut passed) = (random_start(SlotRange::ALL, &store.counts, || rng.next()), Vec::new());
+            let stored = Some(record::meta_key(keys_max.to_string().as_bytes()));
+            let (start, mut passed) = (random_start(SlotRange::ALL, &store.counts, stored, || rng.next()), Vec::new());
             let mut next = Some(Position::at(start.clone()));
             while let Some(from) = next {
                 let search = Search { from, start: start.clone(), keys_max, ..Search::default() };

@@ -4,9 +4,10 @@
 //! order of their hashes, which are divided into buckets. A try draws a bucket and an index in it, and is repeated if no member is there.
 
 use crate::{
-    ErrorReply, Failure, Members, Reply, View,
-    format::record::Kind,
-    view::{FieldVisitor, random::Stream, score_bytes},
+    ErrorReply, Failure, Members, ReadError, Reply, View,
+    format::{cold::Wanted, record::Kind},
+    limits,
+    view::{FieldVisitor, Gathered, random::Stream, score_bytes},
 };
 use bytes::Bytes;
 use std::{collections::BTreeSet, ops::ControlFlow};
@@ -69,7 +70,12 @@ impl Draws<'_, '_> {
     fn one_by_one(&mut self, wanted: u64, repeats: bool) -> Result<bool, Failure> {
         let (mut names, mut bound, mut tries) = (BTreeSet::new(), BUCKET_BOUND, 0);
         while (self.drawn.len() as u64) < wanted && !self.is_full() {
-            let found = if self.members.has_many_stale_rows() { self.try_rank()? } else { self.try_bucket(&mut bound)? };
+            let found = match self.try_once(&mut bound) {
+                Err(Failure::Read(ReadError::Frozen(first))) if first.iter().all(Wanted::is_slab) => {
+                    return Err(self.gather(first, wanted - self.drawn.len() as u64, bound));
+                }
+                found => found?,
+            };
             match found.filter(|(name, _)| repeats || names.insert(name.clone())) {
                 Some(drawn) => {
                     self.take(drawn);
@@ -80,6 +86,24 @@ impl Draws<'_, '_> {
             }
         }
         Ok(true)
+    }
+
+    /// Adds the slabs of the tries that so many more members will take, so that they are fetched together.
+    fn gather(&mut self, first: Vec<Wanted>, members: u64, mut bound: u64) -> Failure {
+        let mut gathered = Gathered::default();
+        gathered.add(first);
+        for _ in 1..(members * BUCKET_BOUND / BUCKET_MEAN).min(limits::READ_AHEAD_SLABS_MAX as u64) {
+            match self.try_once(&mut bound) {
+                Err(Failure::Read(ReadError::Frozen(more))) => gathered.add(more),
+                Err(_) => break,
+                Ok(_) => {}
+            }
+        }
+        ReadError::Frozen(gathered.into()).into()
+    }
+
+    fn try_once(&mut self, bound: &mut u64) -> Result<Option<Drawn>, Failure> {
+        if self.members.has_many_stale_rows() { self.try_rank() } else { self.try_bucket(bound) }
     }
 
     fn try_bucket(&mut self, bound: &mut u64) -> Result<Option<Drawn>, Failure> {

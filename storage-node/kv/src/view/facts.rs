@@ -40,6 +40,8 @@ pub struct Facts {
     pub log_archived: Option<LogArchived>,
     /// Set while the node refuses commands that may add data.
     pub shortage: Option<&'static Shortage>,
+    /// Whether the volume is so full that upkeep brings no slab home.
+    pub is_nearly_full: bool,
     /// What clients want to hear of changes to keys.
     pub notifications: Notifications,
     /// How many instructions the scripts of the command may take here. Beyond that the command fails by [`ReadError::Long`], and is evaluated again where it may take longer:
@@ -92,6 +94,7 @@ impl Default for Facts {
             layout: Layout::default(),
             log_archived: None,
             shortage: None,
+            is_nearly_full: false,
             notifications: Notifications::NONE,
             script_steps_max: u64::MAX,
             script_clock: None,

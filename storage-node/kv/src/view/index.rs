@@ -13,7 +13,7 @@ pub(crate) type SummaryVisitor<'a> = dyn FnMut(Summary) -> ControlFlow<()> + 'a;
 pub(crate) fn scan(local: &dyn Read, family: Family, (from, to): (&[u8], &[u8]), visit: &mut SummaryVisitor<'_>) -> Result<(), ReadError> {
     // A summary lies at its last row, which may be anywhere in the rest of the zone.
     let keys = [from, &slab::zone_end(family, to)].map(|key| slab::index_key(family, key));
-    decode_each(|visit| local.scan(Family::Data, &keys[0], &keys[1], visit), &mut |summary| {
+    each_summary(|visit| local.scan(Family::Data, &keys[0], &keys[1], visit), &mut |summary| {
         if *summary.first < *to { visit(summary) } else { ControlFlow::Break(()) }
     })
 }
@@ -29,7 +29,7 @@ pub(crate) fn scan_back(
         return Ok(());
     }
     let keys = [from, to].map(|key| slab::index_key(family, key));
-    decode_each(|visit| local.scan_back(Family::Data, &keys[0], &keys[1], visit), visit)
+    each_summary(|visit| local.scan_back(Family::Data, &keys[0], &keys[1], visit), visit)
 }
 
 /// The first summaries that overlap a range, at most so many.
@@ -49,10 +49,10 @@ pub(crate) fn across(local: &dyn Read, family: Family, key: &[u8]) -> Result<Opt
 
 /// Visits all summaries of a shard.
 pub(crate) fn scan_all(local: &dyn Read, visit: &mut SummaryVisitor<'_>) -> Result<(), ReadError> {
-    decode_each(|visit| local.scan(Family::Data, slab::INDEX_BEGIN, slab::INDEX_END, visit), visit)
+    each_summary(|visit| local.scan(Family::Data, slab::INDEX_BEGIN, slab::INDEX_END, visit), visit)
 }
 
-fn decode_each(
+fn each_summary(
     scan: impl FnOnce(&mut crate::Visitor<'_>) -> Result<(), ReadError>,
     visit: &mut SummaryVisitor<'_>,
 ) -> Result<(), ReadError> {

@@ -59,8 +59,9 @@ impl View<'_> {
             Err(Failure::Read(ReadError::Frozen(wanted))) => wanted,
             swept => return swept,
         };
-        self.awaited.extend(wanted);
-        let due_ms = self.now_ms() + limits::SWEEP_PAUSE_MILLIS;
+        let has_room = !self.facts.is_nearly_full;
+        self.awaited.extend(wanted.into_iter().filter(|_| has_room));
+        let due_ms = self.now_ms() + if has_room { limits::SWEEP_PAUSE_MILLIS } else { limits::SWEEP_FULL_PAUSE_MILLIS };
         state.stale.iter_mut().filter_map(|stale| stale.sweep.as_mut()).for_each(|sweep| sweep.due_ms = due_ms);
         self.put_record(key, Record { body: Body::Collection(state), ..record })?;
         Ok(Some(due_ms))
@@ -116,7 +117,11 @@ impl View<'_> {
 
     fn is_stale(&self, members: &Members, row: &[u8], value: &[u8]) -> Result<bool, Failure> {
         if members.kind() != Kind::Stream {
-            return self.is_stale_name(members, record::name_of(row), value);
+            return match self.is_stale_name(members, record::name_of(row), value) {
+                // A fingerprint says that its score lives in a slab. To be sure, the sweep would fetch a slab for each member.
+                Err(Failure::Read(ReadError::Frozen(_))) if members.len() >= limits::SWEEP_GUESSES_FROM_MEMBERS => Ok(false),
+                known => known,
+            };
         }
         let consumer = record::consumer_of_pending(row, value).ok_or_else(|| super::streams::corrupt(row))?;
         Ok(self.element(members, &consumer)?.is_none())

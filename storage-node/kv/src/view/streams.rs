@@ -3,7 +3,7 @@
 //! The first entry's id is known, so nobody who reads from the beginning passes what was trimmed. A stream without entries exists, too: it still has its last id and
 //! its groups, which are in [`super::groups`].
 
-use super::{Members, View, elements::ElementVisitor, hashes::PLAIN};
+use super::{Members, View, elements::ElementVisitor, hashes::PLAIN, index};
 use crate::{
     ErrorReply, Failure, Family, ReadError,
     format::record::{ENTRIES_END, Kind, StreamState, entry_key, id_of_key},
@@ -153,10 +153,14 @@ impl View<'_> {
         if stream.state.stream.last <= last {
             return Ok(stream.len().min(limit));
         }
-        if let Some((count, _)) = self.count_by_summaries(stream, &entry_key(id), limit)? {
-            return Ok(count);
-        }
         let (mut before, mut after, mut before_from, mut after_from) = (0, 0, StreamId::ZERO, id);
+        if let Some(cold_end) = self.end_of_slabs(stream)? {
+            before = self.count_by_summaries(stream, &entry_key(id.min(cold_end)), limit)?.map_or(0, |(count, _)| count);
+            if id <= cold_end || before == limit {
+                return Ok(before);
+            }
+            before_from = cold_end;
+        }
         loop {
             let step = limits::RECLAIMED_BY_KEY_MAX.min(limit - before);
             match self.count_entries(stream, (before_from, last), step, &mut before)? {
@@ -168,6 +172,16 @@ impl View<'_> {
                 None => return Ok((stream.len() - after).min(limit)),
             }
         }
+    }
+
+    /// The first id behind the slabs of a stream, if it has any.
+    fn end_of_slabs(&self, stream: &Members) -> Result<Option<StreamId>, Failure> {
+        let (Some(prefix), mut end) = (self.prefix_with_slabs(stream)?, None) else { return Ok(None) };
+        index::scan_back(&self.layered(), Family::Data, (&prefix.key(&[]), &prefix.end()), &mut |summary| {
+            end = id_of_key(&summary.last).and_then(StreamId::next);
+            ControlFlow::Break(())
+        })?;
+        Ok(end)
     }
 
     /// Counts up to `count_max` entries before a key, and names the next one. None unless the stream has slabs, which this does not open
@@ -230,9 +244,16 @@ impl View<'_> {
 
     /// The id of the entry that `count` others lie before; 0-0 where there is none. It is looked for from the nearer end.
     fn first_after(&self, stream: &Members, count: u64) -> Result<StreamId, Failure> {
-        if let Some((_, next)) = self.count_by_summaries(stream, ENTRIES_END, count)? {
-            return Ok(next.unwrap_or_default());
+        match self.scan_to_first_after(stream, count) {
+            Err(Failure::Read(ReadError::Frozen(wanted))) => match self.count_by_summaries(stream, ENTRIES_END, count)? {
+                Some((_, next)) => Ok(next.unwrap_or_default()),
+                None => Err(ReadError::Frozen(wanted).into()),
+            },
+            found => found,
         }
+    }
+
+    fn scan_to_first_after(&self, stream: &Members, count: u64) -> Result<StreamId, Failure> {
         let left = stream.len() - count;
         let (is_reversed, mut passed) = if left < count { (true, left) } else { (false, count + 1) };
         let mut found = StreamId::ZERO;

@@ -1,16 +1,17 @@
 //! Slabs of the real size: what stays on the volume, what a move uploads, and how many requests a command takes.
 
 use crate::shard::{parse, words};
+use bytes::Bytes;
 use std::ops::ControlFlow;
 use strata_base::{FeatureLevel, Hlc, SlotRange};
 use strata_kv::{
-    Facts, Family, Read, Reply,
+    Effect, Facts, Family, Read, Reply,
     command::Call,
-    format::record::Keyspace,
+    format::{record::Keyspace, slab},
     limits,
-    testing::TieredShard,
+    testing::{MapStore, TieredShard},
     upkeep::{
-        tiering::{Search, SlabLayout},
+        tiering::{self, Search, SlabLayout},
         trim,
     },
 };
@@ -229,6 +230,12 @@ fn a_sweep_waits_for_its_slabs_while_other_keys_expire() {
     shard.hlc = Hlc::from_millis(shard.hlc.millis() + 5);
     let step = shard.remove_due(500);
     assert_eq!((step.removed, step.wanted.is_empty(), shard.check()), (1, false, Ok(())));
+    let mut full = TieredShard { facts: Facts { is_nearly_full: true, ..shard.facts }, ..shard.clone() };
+    for _ in 0..20 {
+        full.hlc = Hlc::from_millis(full.hlc.millis() + limits::SWEEP_PAUSE_MILLIS + 1);
+        assert_eq!(full.remove_due(500).wanted, []);
+    }
+    assert!(full.remove_due(500).next_due_ms > Some(full.hlc.millis() + 60_000), "it waits for room");
     let mut take_step = || {
         shard.hlc = Hlc::from_millis(shard.hlc.millis() + limits::SWEEP_PAUSE_MILLIS + 1);
         shard.remove_due(500).next_due_ms.is_none()
@@ -236,6 +243,80 @@ fn a_sweep_waits_for_its_slabs_while_other_keys_expire() {
     assert!((0..200).any(|_| take_step()), "the sweep does not end");
     assert_eq!((ask(&mut shard, "ZCARD ranks").as_str(), ask(&mut shard, "ZSCORE ranks member-4000").as_str()), ("5000", "Double(4000.0)"));
     assert_eq!(shard.check(), Ok(()));
+}
+
+#[test]
+fn a_sweep_of_a_large_set_fetches_only_its_names_and_they_move_out_again() {
+    let mut shard = shard();
+    fill(&mut shard, "ZADD ranks", 0..9_000, |number| format!("{number} member-{number}"));
+    shard.tier(&without_frames());
+    ask(&mut shard, "ZREMRANGEBYSCORE ranks 0 3999");
+    let mut fetched = 0;
+    for _ in 0..400 {
+        shard.hlc = Hlc::from_millis(shard.hlc.millis() + limits::SWEEP_PAUSE_MILLIS + 1);
+        fetched += shard.remove_due(500).wanted.len();
+        if shard.tablet.len(Family::Data) > 2_000 {
+            shard.tier(&without_frames());
+            assert!(shard.tablet.len(Family::Data) < 500, "{} rows stay", shard.tablet.len(Family::Data));
+        }
+    }
+    assert!((9_000 / 256..2 * 9_000 / 256).contains(&fetched), "{fetched} slabs were fetched");
+    assert_eq!((shard.remove_due(500).next_due_ms, shard.check()), (None, Ok(())));
+}
+
+#[test]
+fn the_slabs_of_drawn_members_are_fetched_together() {
+    let mut shard = shard();
+    fill(&mut shard, "SADD set", 0..50_000, |number| format!("member-{number}"));
+    shard.tier(&without_frames());
+    assert_eq!(ask(&mut shard, "SRANDMEMBER set 40").split(' ').count(), 40);
+    assert!(shard.round_trips.len() <= 8, "{:?}", shard.round_trips);
+}
+
+/// Each copy lacks one row of the tablet, or has an older one in its place.
+#[test]
+fn a_repaired_index_has_its_markers_and_no_row_twice() {
+    let mut shard = shard();
+    fill(&mut shard, "MSET", 0..1_000, mapping);
+    fill(&mut shard, "SADD set", 0..1_000, |number| format!("member-{number}"));
+    let hot = shard.tablet.clone();
+    shard.tier(&without_frames());
+    let first_slabs = shard.tablet.clone();
+    fill(&mut shard, "MSET", 1_000..1_500, mapping);
+    shard.tier(&without_frames());
+    let rows = |store: &MapStore, family| {
+        let mut rows = Vec::new();
+        let scanned = store.scan(family, &[], &[0xff; 8], &mut |key, value| {
+            rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+            ControlFlow::Continue(())
+        });
+        scanned.map(|()| rows).expect("a map is always readable")
+    };
+    let markers = rows(&shard.tablet, Family::Data).into_iter().filter(|(_, value)| value.is_empty()).map(|(key, _)| (Family::Data, key));
+    let lost = markers.chain([(Family::Meta, slab::SHARD_MARKER.into())]).map(|(family, key)| Effect::Delete { family, key });
+    let records = rows(&hot, Family::Meta).into_iter().step_by(300).map(|(key, value)| Effect::Put { family: Family::Meta, key, value });
+    let summaries = rows(&first_slabs, Family::Data).into_iter().filter(|(key, _)| shard.tablet.get(Family::Data, key) == Ok(None));
+    let summaries = summaries.map(|(key, value)| Effect::Put { family: Family::Data, key, value });
+    let damages: Vec<Effect> = lost.chain(records).chain(summaries).collect();
+    assert!(damages.len() >= 8);
+    for damage in damages {
+        let mut copy = shard.clone();
+        copy.tablet.apply(&damage);
+        let repairs = tiering::repair_index(&copy.tablet, |_, _, _| false).expect("a map is always readable");
+        repairs.iter().for_each(|effect| copy.tablet.apply(effect));
+        assert_eq!((copy.check(), ask(&mut copy, "KEYS *").split(' ').count()), (Ok(()), 1_501), "{damage:?}");
+    }
+    // Beside an exact summary, the local row is the older one.
+    let (key, value) = rows(&hot, Family::Meta).into_iter().find(|(key, _)| key.ends_with(b"77")).expect("it was written");
+    shard.tablet.apply(&Effect::Put { family: Family::Meta, key: key.clone(), value });
+    let repairs = tiering::repair_index(&shard.tablet, |family, _, _| family == Family::Data).expect("a map is always readable");
+    assert_eq!(repairs[0], Effect::Delete { family: Family::Meta, key });
+    shard.tablet.apply(&Effect::Delete { family: Family::Meta, key: Keyspace::of(shard.facts.slots).meta_key(b"set") });
+    tiering::repair_index(&shard.tablet, |_, _, _| true)
+        .expect("a map is always readable")
+        .iter()
+        .for_each(|effect| shard.tablet.apply(effect));
+    assert!(rows(&shard.tablet, Family::Data).iter().all(|(key, _)| matches!(slab::split_index_key(key), Some((Family::Meta, _)))));
 }
 
 #[test]

@@ -36,6 +36,8 @@ pub struct Live {
     pub frames: u64,
     /// The keys whose value is a frame, or whose record lives in a slab.
     pub keys: u64,
+    /// The rows that live in slabs.
+    pub rows: u64,
     /// Their size, in bytes. A slab counts whole, whatever rows have left it.
     pub bytes: u64,
 }
@@ -44,6 +46,7 @@ impl AddAssign for Live {
     fn add_assign(&mut self, other: Live) {
         self.frames += other.frames;
         self.keys += other.keys;
+        self.rows += other.rows;
         self.bytes += other.bytes;
     }
 }
@@ -60,7 +63,7 @@ impl Census {
             match Head::decode(meta_key, value).map(|head| head.payload) {
                 _ if !is_wanted() => failed = Some(ReadError::Long),
                 Ok(Some(Payload::Frozen(stub))) => {
-                    *census.live.entry(stub.segment).or_default() += Live { frames: 1, keys: 1, bytes: stub.bytes.into() }
+                    *census.live.entry(stub.segment).or_default() += Live { frames: 1, keys: 1, rows: 0, bytes: stub.bytes.into() }
                 }
                 Ok(_) => {}
                 Err(error) => failed = Some(error),
@@ -78,8 +81,9 @@ impl Census {
     fn count_slabs(&mut self, snapshot: &dyn Read, is_wanted: impl Fn() -> bool) -> Result<(), ReadError> {
         let mut is_whole = true;
         index::scan_all(snapshot, &mut |summary| {
-            let keys = if summary.family == Family::Meta { summary.live_rows() as u64 } else { 0 };
-            *self.live.entry(summary.stub.segment).or_default() += Live { frames: 1, keys, bytes: summary.stub.bytes.into() };
+            let rows = summary.live_rows() as u64;
+            let keys = if summary.family == Family::Meta { rows } else { 0 };
+            *self.live.entry(summary.stub.segment).or_default() += Live { frames: 1, keys, rows, bytes: summary.stub.bytes.into() };
             is_whole = is_wanted();
             if is_whole { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;

@@ -24,6 +24,7 @@ pub struct Run {
     pub(super) local: Vec<Row>,
     /// The new summaries, each with where its rows came from. Their stubs lack the number of the segment.
     pub(super) new: Vec<(Summary, Vec<Source>)>,
+    memory_bytes: usize,
 }
 
 /// Where a row of a new slab lived when it was read.
@@ -39,6 +40,11 @@ impl Run {
     /// The number of rows that it takes off the volume.
     pub fn local_rows(&self) -> usize {
         self.local.len()
+    }
+
+    /// About the memory that it takes.
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     /// The number of summaries that it reads and writes.
@@ -81,7 +87,12 @@ pub fn merge(
 impl Open {
     fn at(piece: &Piece) -> Open {
         let (owner, from, (old, local, new)) = (piece.owner.clone(), piece.from.clone(), Default::default());
-        Open { run: Run { owner, to: from.clone(), from, old, local, new }, zone: piece.zone().to_vec(), rows: Vec::new(), bytes: 0 }
+        Open {
+            run: Run { owner, to: from.clone(), from, old, local, new, memory_bytes: 0 },
+            zone: piece.zone().to_vec(),
+            rows: Vec::new(),
+            bytes: 0,
+        }
     }
 
     fn takes(&self, piece: &Piece, layout: SlabLayout) -> bool {
@@ -111,7 +122,9 @@ impl Open {
     }
 
     fn finish(mut self, layout: SlabLayout, store: &mut impl FnMut(&[u8]) -> Stub) -> Option<Run> {
-        if self.rows.is_empty() || (self.run.old.is_empty() && bytes_of(&self.run.local) < layout.bytes_min) {
+        // A key that lived twice would make its whole slab unreadable.
+        let is_sound = self.rows.is_sorted_by(|((one, _), _), ((other, _), _)| one < other);
+        if !is_sound || self.rows.is_empty() || (self.run.old.is_empty() && bytes_of(&self.run.local) < layout.bytes_min) {
             return None;
         }
         let count = self.rows.len().div_ceil(layout.rows_max).max(self.bytes.div_ceil(layout.bytes_max));
@@ -131,6 +144,7 @@ impl Open {
             summary.stub = store(&slab);
             self.run.new.push((summary, rows.iter().map(|(_, source)| *source).collect()));
         }
+        self.run.memory_bytes = bytes_of(&self.run.local) + size_of_val(&self.run.local[..]) + self.rows.len() * size_of::<Source>();
         Some(self.run)
     }
 }

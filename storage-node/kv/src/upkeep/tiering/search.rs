@@ -150,7 +150,12 @@ pub struct Old {
 }
 
 /// A random place among the keys of a shard, for [`Search::start`]. Walks that are cut short by changes of leader thus reach all keys in the end.
-pub fn random_start(slots: SlotRange, counts: &AllCounts, mut draw: impl FnMut() -> u64) -> Bytes {
+///
+/// Half of them begin at `stored`, a random meta key of the tablet. Only that can lie amid the keys of one hash tag.
+pub fn random_start(slots: SlotRange, counts: &AllCounts, stored: Option<Bytes>, mut draw: impl FnMut() -> u64) -> Bytes {
+    if let Some(stored) = stored.filter(|key| **key < *record::CLIENTS_END && draw().is_multiple_of(2)) {
+        return stored;
+    }
     // A database is chosen by its number of keys.
     let (nth_key, mut passed) = (draw() % counts.total().keys.max(1), 0);
     let chosen = counts.iter().find(|(_, counts)| {
@@ -241,8 +246,11 @@ impl<'a> Look<'a> {
 
     /// Whether nobody has used a value for long. Fields that expire and sweeps need theirs on the volume.
     fn is_idle(&self, head: &Head) -> bool {
-        let is_unused = used_ms(head.hlc, head.read_minute) < self.search.unused_since_ms;
-        is_unused && head.fields_due_ms.is_none() && !head.is_expired_at(self.search.now_ms)
+        self.is_unused(head) && head.fields_due_ms.is_none()
+    }
+
+    fn is_unused(&self, head: &Head) -> bool {
+        used_ms(head.hlc, head.read_minute) < self.search.unused_since_ms && !head.is_expired_at(self.search.now_ms)
     }
 
     fn has_old_entries(&self, record: &Record) -> bool {
@@ -272,6 +280,8 @@ impl<'a> Look<'a> {
         let waiting_to = match kind {
             _ if !self.search.moves_rows => from.clone(),
             Some(Kind::Stream) => self.end_of_old_entries(prefix, self.is_idle(&head))?,
+            // A sweep brings the names home, which may be more than the volume holds.
+            Some(Kind::SortedSet) if self.is_unused(&head) => to.clone(),
             _ if self.is_idle(&head) => to.clone(),
             _ => from.clone(),
         };
