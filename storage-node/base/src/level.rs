@@ -17,6 +17,7 @@ use std::{fmt, str::FromStr};
 /// | 8 | backups as objects, new archives, trimming of earlier incarnations, pins on segments |
 /// | 9 | tombstones in place of old cluster documents, marks on backups that may lack writes |
 /// | 10 | backups record where the log of each shard ends, retention forgets ended processes |
+/// | 11 | rows in slabs |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -27,7 +28,7 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(10);
+    pub const NEWEST: FeatureLevel = FeatureLevel(11);
 
     /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
     pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
@@ -75,6 +76,8 @@ impl FeatureLevel {
     pub const BACKUP_ENDS: FeatureLevel = FeatureLevel(10);
     /// Retention drops its entries for processes that ended long ago. Older builds would take their trimmed log for lost.
     pub const FORGOTTEN_LIVES: FeatureLevel = FeatureLevel(10);
+    /// The rows of a table may live in slabs in the bucket. Older builds would take them for absent.
+    pub const SLABS: FeatureLevel = FeatureLevel(11);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

@@ -49,6 +49,7 @@ pub enum Step {
 }
 
 #[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "a founder has only a few tasks")]
 enum Task {
     Order(OrderKind),
     Fetch,

@@ -47,6 +47,9 @@ pub struct Catalog {
     /// The tables that have a change stream, by name. The default table has the empty one.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub streams: BTreeMap<String, StreamRole>,
+    /// The names of the tables whose cold rows move to the bucket. The default table has the empty one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub tiered_rows: BTreeSet<String>,
 }
 
 /// When the writes of a table are acknowledged. By default that is when a majority has them on disk.
@@ -157,6 +160,11 @@ impl Catalog {
         self.streams.get(self.name_of(id)?).copied()
     }
 
+    /// Whether the cold rows of a table move to the bucket.
+    pub fn tiers_rows(&self, id: TableId) -> bool {
+        self.name_of(id).is_some_and(|name| self.tiered_rows.contains(name))
+    }
+
     fn name_of(&self, id: TableId) -> Option<&str> {
         if id == TableId::DEFAULT { Some("") } else { self.table(id).map(|table| &table.name[..]) }
     }
@@ -188,6 +196,7 @@ impl Catalog {
         next.feature_level.check().map_err(|error| format!("cannot use the catalog: {error}"))?;
         require(next.durability.is_empty() || next.feature_level >= FeatureLevel::DURABILITY, "durability settings need feature level 5")?;
         require(next.streams.is_empty() || next.feature_level >= FeatureLevel::CHANGE_STREAMS, "change streams need feature level 6")?;
+        require(next.tiered_rows.is_empty() || next.feature_level >= FeatureLevel::SLABS, "tiering of rows needs feature level 11")?;
         require(next.recoveries.starts_with(&self.recoveries), "a forced recovery cannot be taken back")?;
         require(self.last_table <= next.last_table && next.tables.is_sorted_by(|one, other| one.id < other.id), "ids of tables must rise")?;
         require(next.in_state(TableState::Staged).filter(|table| table.load.is_some()).count() <= 1, "two tables would load at once")?;
@@ -251,6 +260,13 @@ mod tests {
         let at = |level| Catalog { feature_level: FeatureLevel(level), ..Catalog::default() };
         assert_eq!([(1, 2), (2, 1), (2, 99)].map(|(from, to)| at(from).check_next(&at(to)).is_ok()), [true, false, false]);
         assert!(!serde_json::json!(at(1)).to_string().contains("featureLevel"), "builds of level 1 refuse the field");
+    }
+
+    #[test]
+    fn rows_are_tiered_only_from_their_level_on() {
+        let at = |level| Catalog { feature_level: FeatureLevel(level), tiered_rows: [String::new()].into(), ..catalog(0, &[]) };
+        assert_eq!([10, 11].map(|level| Catalog::default().check_next(&at(level)).is_ok()), [false, true]);
+        assert_eq!([0, 1].map(|id| at(11).tiers_rows(TableId(id))), [true, false]);
     }
 
     #[test]

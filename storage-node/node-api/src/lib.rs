@@ -32,9 +32,9 @@ pub use order::{
 };
 pub use replicas::{REPLICAS_PATH, ReplicaSummary};
 pub use report::{
-    ArchiveReport, CheckpointReport, Checkpointing, ClaimState, ComparisonReport, ComparisonState, Copied, DiskReport, Frozen, Heard,
-    NodeState, ObjectProblem, Problem, ProblemClass, Progress, Report, RestoreReport, RestoreState, ShardArchive, ShardReport, ShardRole,
-    SourceNeed, Survivor, Trust,
+    ArchiveReport, CheckpointReport, Checkpointing, ClaimState, ColdRequests, ComparisonReport, ComparisonState, Copied, DiskReport,
+    Frozen, Heard, NodeState, ObjectProblem, Problem, ProblemClass, Progress, Report, RestoreReport, RestoreState, ShardArchive,
+    ShardReport, ShardRole, SourceNeed, Survivor, Trust,
 };
 pub use stream::{MirrorReport, STREAMS_SETTING, StreamReport};
 

@@ -130,8 +130,25 @@ pub struct ArchiveReport {
     /// On the leader of the first shard: the backups that the bucket records.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backups: Vec<crate::RecordedBackup>,
+    /// What this process has asked the bucket for cold data; none before its first such request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cold_requests: Option<ColdRequests>,
     /// What keeps it from going on; none in health.
     pub problem: Option<ObjectProblem>,
+}
+
+/// Numbers of requests for cold data, by cause.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ColdRequests {
+    /// GETs for reads beside the queue.
+    pub reads: u64,
+    /// GETs that bring data home for a command in the queue.
+    pub writes: u64,
+    /// GETs of a walk, for data that moves into a new segment.
+    pub rewrites: u64,
+    /// Requests that write a segment, or read its end back.
+    pub uploads: u64,
 }
 
 impl ArchiveReport {
@@ -395,6 +412,9 @@ pub enum SourceNeed {
 pub struct Frozen {
     /// Their keys.
     pub keys: u64,
+    /// The rows that live in slabs: records and elements.
+    #[serde(default)]
+    pub rows: u64,
     /// Their size, in bytes.
     pub bytes: u64,
     /// What nobody needs any more of the objects that they lie in, in bytes.

@@ -101,6 +101,7 @@ impl Process<'_> {
             obstacles: None,
             removed: 0,
             backups: Vec::new(),
+            cold_requests: None,
             problem: None,
         });
         report
