@@ -47,7 +47,7 @@ pub use placement::Placement;
 pub use settings::{HostSettings, Stores, TierSettings};
 pub use shard::{
     ChangeContext, Departure, DiskRead, DiskReadDone, DiskReadReturn, FIRST_GENERATION, Grant, Leased, LogRead, Made, Making, PrefetchJob,
-    Prefetched, ReadLease, ReadValue, TermHistory, merge_appends, opened, request_of,
+    Prefetched, ReadLease, ReadValue, TermHistory, merge_appends, opened, request_of, unreadable,
 };
 
 use crate::clock::Moment;
@@ -92,6 +92,11 @@ impl<T> Host<T> {
     /// The record cache of all tablets.
     pub fn record_cache(&self) -> Arc<strata_engine::tablet::RecordCache> {
         self.control().node().common.record_cache.clone()
+    }
+
+    /// Where readers count their requests for cold data, for the node's report.
+    pub fn cold_reads(&self) -> Arc<std::sync::atomic::AtomicU64> {
+        self.control().node().common.cold_reads.clone()
     }
 
     /// One of the machines that [`Placement::machines`] names.

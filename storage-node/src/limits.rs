@@ -573,6 +573,15 @@ pub const SLAB_CACHE_BYTES_MAX: u64 = 64 << 20;
 /// How long it keeps each, in milliseconds.
 pub const SLAB_CACHE_MILLIS: u64 = 10_000;
 
+/// Maximum length of one request for neighbouring slabs, in bytes.
+pub const SLAB_RUN_BYTES_MAX: u32 = 1 << 20;
+
+/// Maximum number of bytes between two slabs that one request fetches.
+pub const SLAB_GAP_BYTES_MAX: u32 = 1 << 10;
+
+/// Number of fetched slabs of elements that a node remembers. It is several times as many as one read may fetch.
+pub const FETCHES_REMEMBERED: usize = 16_384;
+
 /// How many values are fetched at once for one command: others want theirs, too.
 pub const FROZEN_READS_AT_ONCE: usize = OBJECT_REQUESTS_MAX / 2;
 
@@ -735,6 +744,12 @@ pub const HEDGES_MAX: usize = 8;
 
 /// The longest pause before a failed read of a cold value is repeated for the first time, in milliseconds. It then doubles.
 pub const FROZEN_RETRY_MILLIS: u64 = 200;
+
+/// Number of requests for a cold value, after which it counts as damaged or missing. Bytes flip on the way, too.
+pub const FROZEN_TRIES: u32 = 3;
+
+/// How long a leader remembers that a thaw found a frame damaged or missing, in milliseconds. It outlasts the pause between a router's tries.
+pub const FAILED_THAW_MILLIS: u64 = 2_000;
 
 /// How long connecting to an object store may take, in milliseconds.
 pub const OBJECT_CONNECT_MILLIS_MAX: u64 = 3_000;

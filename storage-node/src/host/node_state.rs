@@ -87,6 +87,8 @@ pub(crate) struct Common {
     pub(super) write_pool: Arc<WritePool>,
     /// The size of the cold values that are being fetched for writes.
     pub(super) thawing_bytes: Arc<AtomicU64>,
+    /// The number of requests for cold data that readers have sent.
+    pub(super) cold_reads: Arc<AtomicU64>,
 }
 
 impl NodeState {
@@ -100,7 +102,7 @@ impl NodeState {
         routes.set_catalog(Arc::new(serde_json::from_value(identity.catalog.clone()).unwrap_or_default()));
         let record_cache = Arc::new(RecordCache::new(settings.record_cache_bytes, settings.seed));
         let write_pool = WritePool::new(&settings.memory);
-        let (written_bytes, proposed_bytes, digests, moments, thawing_bytes) = Default::default();
+        let (written_bytes, proposed_bytes, digests, moments, thawing_bytes, cold_reads) = Default::default();
         NodeState {
             version: 0,
             tick: 0,
@@ -126,7 +128,16 @@ impl NodeState {
             written_at_look: 0,
             proposed_at_look: 0,
             raised_log_bound_bytes: 0,
-            common: Arc::new(Common { record_cache, written_bytes, proposed_bytes, digests, moments, write_pool, thawing_bytes }),
+            common: Arc::new(Common {
+                record_cache,
+                written_bytes,
+                proposed_bytes,
+                digests,
+                moments,
+                write_pool,
+                thawing_bytes,
+                cold_reads,
+            }),
         }
     }
 
@@ -220,6 +231,11 @@ impl NodeState {
 
     pub(super) fn has_less_than(&self, bytes: u64) -> bool {
         self.disk.total_bytes > 0 && self.free_bytes() < bytes
+    }
+
+    /// Whether cold data must leave the volume in a hurry.
+    pub(super) fn is_nearly_full(&self) -> bool {
+        self.has_less_than(self.disk.total_bytes / 100 * limits::NEARLY_FULL_PERCENT_FREE)
     }
 
     fn free_bytes(&self) -> u64 {

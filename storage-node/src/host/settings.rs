@@ -3,11 +3,14 @@
 use crate::memory::Account;
 use std::sync::Arc;
 use strata_archive::{Place, format::layout::Layout, write::log::WhenFull};
+use strata_base::TableId;
 use strata_engine::{
     identity::Identity,
     log::{LogStore, MemoryLogStore},
     tablet::{MemoryTabletStore, TabletStore},
 };
+use strata_kv::upkeep::tiering::SlabLayout;
+use strata_node_api::Catalog;
 
 /// What a host needs to begin.
 #[derive(Clone)]
@@ -119,8 +122,15 @@ pub struct TierSettings {
     pub part_bytes: u64,
     /// After how long without use values move into the bucket, in milliseconds; none: never.
     pub cold_after_ms: Option<u64>,
-    /// How rows are cut into slabs; none where only whole values move.
-    pub slabs: Option<strata_kv::upkeep::tiering::SlabLayout>,
+    /// For a simulation: the rows of every table move, into slabs of this layout. Otherwise the catalog says whose rows move.
+    pub slabs: Option<SlabLayout>,
     /// Whether the node only restores from the bucket and reads cold values there. It opens no archive, and keeps no log for one.
     pub read_only: bool,
+}
+
+impl TierSettings {
+    /// How the rows of a table are cut into slabs; none where only whole values move.
+    pub(crate) fn slabs_of(&self, catalog: &Catalog, table: TableId) -> Option<SlabLayout> {
+        self.slabs.or_else(|| catalog.tiers_rows(table).then(SlabLayout::default))
+    }
 }

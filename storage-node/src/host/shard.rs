@@ -49,7 +49,7 @@ pub(super) use status::{AgreedCatalog, LoopStatus, ReplicaStatus, Usage, loops::
 pub(super) use write::maintenance::{Kept, Maintenance};
 pub use write::{
     prefetch::{PrefetchJob, Prefetched},
-    thaw::{ReadValue, opened, request_of},
+    thaw::{ReadValue, opened, request_of, unreadable},
 };
 
 use super::{Event, Wants, archive_state::ArchiveState, env::Env, node_state::NodeState};

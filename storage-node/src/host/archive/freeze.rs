@@ -145,19 +145,22 @@ impl Freezing {
     }
 
     /// The shard whose turn is next, if any is due.
-    fn next_shard(&self, policy: Policy, now_ms: u64) -> Option<ShardId> {
+    fn next_shard(&self, policy: Policy, turns_max: usize, now_ms: u64) -> Option<ShardId> {
         let is_counting = self.jobs().any(|job| matches!(job, Job::Census(census) if census.counting_since_ms().is_some()));
         let has_rested = now_ms >= self.rests_until_ms || (policy.is_nearly_full && policy.cold_after_ms.is_some());
+        // A walk keeps the rows of its steps between its turns.
+        let may_fill = self.shards.values().filter(|led| led.memory_bytes() > 0).count() < turns_max;
         let is_ready = |led: &LedShard| match &led.job {
             Some(Job::Census(census)) if census.is_waiting() => !is_counting && (has_rested || !led.timetable.has_adopted()),
-            _ => true,
+            Some(Job::Census(_)) => true,
+            _ => may_fill || led.memory_bytes() > 0,
         };
         let waiting = self.shards.iter().filter(|(shard, led)| self.turns.iter().all(|turn| turn.shard != **shard) && is_ready(led));
         longest_overdue(waiting.map(|(shard, led)| (*shard, &led.timetable)), policy, now_ms)
     }
 
     pub(super) fn memory_bytes(&self) -> u64 {
-        self.running().map(Walk::memory_bytes).sum()
+        self.shards.values().map(LedShard::memory_bytes).sum()
     }
 
     /// The ranged reads that all walks have under way.
@@ -189,6 +192,10 @@ impl Freezing {
 }
 
 impl LedShard {
+    fn memory_bytes(&self) -> u64 {
+        if let Some(Job::Walk(walk)) = &self.job { walk.memory_bytes() } else { 0 }
+    }
+
     fn end_walk(&mut self, walk: Walk, now_ms: u64) {
         self.number_min = walk.number_min;
         // This walk only had to find out that nothing is left to adopt. Now the shard begins like any other.
@@ -283,8 +290,7 @@ impl Archiver {
     fn freezing_policy<T>(&self, cx: &ArchiveView<'_, T>) -> Option<Policy> {
         let cold_after_ms = self.settings.cold_after_ms;
         let may_walk = self.may_write_objects() && !self.state.is_behind() && cx.node.knows_time();
-        let is_nearly_full = cx.node.has_less_than(cx.node.disk.total_bytes / 100 * limits::NEARLY_FULL_PERCENT_FREE);
-        may_walk.then_some(Policy { cold_after_ms, is_nearly_full })
+        may_walk.then_some(Policy { cold_after_ms, is_nearly_full: cx.node.is_nearly_full() })
     }
 
     /// Older turns use the budget first. Another turn begins only with what they leave.
@@ -305,15 +311,17 @@ impl Archiver {
         if freezing.turns.len() >= turns_max || !freezing.pacer.has_budget() || !std::mem::take(&mut freezing.may_begin_turn) {
             return None;
         }
-        let shard = freezing.next_shard(policy, now_ms)?;
+        let shard = freezing.next_shard(policy, turns_max, now_ms)?;
         let (led, replica) = (freezing.shards.get_mut(&shard)?, cx.shards.status(shard)?);
         let file_bytes = replica.tablet()?.file_bytes();
         // A small row costs about twice its size on the disk, and any slab may be rewritten.
-        let of_slabs = self.settings.slabs.map_or(0, |_| file_bytes + led.last.frozen.map_or(0, |frozen| frozen.bytes));
+        let slabs = self.settings.slabs_of(cx.node.routes.catalog(), replica.descriptor.as_ref()?.table);
+        let of_slabs = slabs.map_or(0, |_| file_bytes + led.last.frozen.map_or(0, |frozen| frozen.bytes));
         let workload_bytes = file_bytes + led.last.sparse.1 + of_slabs;
         led.workload_bytes = if led.job.is_some() { led.workload_bytes.max(workload_bytes) } else { workload_bytes };
         if led.job.is_none() {
-            let start = tiering::random_start(replica.descriptor.as_ref()?.slots, &replica.applied.counts, || cx.env.rng.u64(..));
+            let stored = replica.tablet()?.sample_key(cx.env.rng.u64(..));
+            let start = tiering::random_start(replica.descriptor.as_ref()?.slots, &replica.applied.counts, stored, || cx.env.rng.u64(..));
             let walk = Walk::new(led.timetable.begin(policy, now_ms), start, led.last.sparse.0.clone(), led.number_min);
             led.job = Some(Job::Walk(Box::new(walk)));
         }
@@ -361,7 +369,7 @@ impl Archiver {
             place: &self.settings.place,
             layout: &self.settings.layout,
             sizes: Sizes::of(self.settings.part_bytes, self.shares.tiering_bytes),
-            slabs: self.settings.slabs,
+            slabs: self.settings.slabs_of(cx.node.routes.catalog(), replica.descriptor.as_ref()?.table),
             is_nearly_full: policy.is_nearly_full,
             horizon: &open.retaining.horizon,
             archived: replica.archived.hlc,

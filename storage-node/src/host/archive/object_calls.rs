@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use strata_archive::{
     Answered, Call, CallId, TaskEvent,
     restore::fetch::FetchEvent,
-    store::ErrorClass,
+    store::{ErrorClass, Range, Request},
     write::{
         checkpoint::CheckpointEvent,
         log::{ArchiveEvent, archive_missing},
@@ -17,6 +17,7 @@ use strata_archive::{
 };
 use strata_base::ShardId;
 use strata_kv::format::record::Stub;
+use strata_node_api::ColdRequests;
 
 /// The requests of a node.
 #[derive(Default)]
@@ -30,6 +31,8 @@ pub(crate) struct ObjectCalls {
     waiting_thaws: VecDeque<(Requester, Call)>,
     /// Writes that were not sent. Their machines hear of it at the end of the turn.
     refused: Vec<(Requester, CallId)>,
+    /// Those for cold data that were sent. Readers count their own.
+    pub(super) cold: ColdRequests,
 }
 
 impl ObjectCalls {
@@ -121,6 +124,12 @@ impl Archiver {
 
     fn send_call<T>(&mut self, cx: &mut ArchiveContext<'_, T>, machine: Requester, call: Call) {
         let calls = &mut self.calls;
+        match (machine, &call.request) {
+            (Requester::Thaw(..), _) => calls.cold.writes += 1,
+            (Requester::Freeze(_), Request::Get { range: Range::From { .. }, .. }) => calls.cold.rewrites += 1,
+            (Requester::Freeze(_), Request::Put { .. } | Request::Get { .. }) => calls.cold.uploads += 1,
+            _ => {}
+        }
         calls.next += 1;
         let id = CallId(calls.next);
         calls.under_way.insert(id, (machine, call.id));

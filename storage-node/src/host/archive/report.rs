@@ -10,10 +10,10 @@ use crate::host::{
     machine::report::{ArchiverPart, ShardPart},
     shard::ReplicaStatus,
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::atomic::Ordering::Relaxed};
 use strata_archive::format::layout::LifeId;
 use strata_base::{ShardId, StoreId};
-use strata_node_api::{ArchiveReport, ObjectProblem, Problem, ProblemClass, ShardArchive};
+use strata_node_api::{ArchiveReport, ColdRequests, ObjectProblem, Problem, ProblemClass, ShardArchive};
 
 impl Archiver {
     pub(crate) fn report<T>(&self, cx: &ArchiveView<'_, T>) -> ArchiverPart {
@@ -56,6 +56,7 @@ impl Archiver {
             millis: now_ms.saturating_sub(problem.since_ms),
             attempts: problem.attempts,
         });
+        let cold_requests = ColdRequests { reads: cx.node.common.cold_reads.load(Relaxed), ..self.calls.cold };
         let report = ArchiveReport {
             epoch: self.state.memory.epoch,
             is_published: cx.node.identity.is_published,
@@ -70,6 +71,7 @@ impl Archiver {
             obstacles: open.retaining.obstacles(cx.env.now.monotonic_ms),
             backups: open.retaining.recorded(),
             removed: open.retaining.removed(),
+            cold_requests: Some(cold_requests).filter(|requests| *requests != ColdRequests::default()),
             problem: self.fence_problem().or(problem).or_else(|| open.publication.problem(cx.env.now.monotonic_ms)),
         };
         let shards = status.shards.into_iter().map(|shard| {

@@ -111,7 +111,8 @@ impl<T> ShardTurn<'_, T> {
         let is_plain_read =
             !command.call.spec.is_write() && command.call.patience().is_none() && !matches!(command.call.spec.run, Run::Watch(_));
         let is_beside = command.is_beside_queue && is_plain_read;
-        let queued = Queued::new(command, deadline_ms, self.cx.env.rng.u64(..));
+        let seed = replica.writes.seeds.take(&command.call).unwrap_or_else(|| self.cx.env.rng.u64(..));
+        let queued = Queued::new(command, deadline_ms, seed);
         if changes::is_read(&queued.command.call) {
             replica.ask_for_changes(queued, self.cx.env.now.monotonic_ms);
         } else if is_beside {

@@ -68,7 +68,7 @@ pub(super) struct WriteState<T> {
     /// Absent keys that clients watch. Empty unless it leads.
     tickets: Tickets,
     /// The keys that it has changed, for caching clients. Empty unless it leads.
-    changes: Changes<T>,
+    pub(super) changes: Changes<T>,
     /// Records that were not in memory, for its queue and its upkeep steps. Empty unless it leads.
     prefetches: Prefetches,
     expiry: Expiry,
@@ -80,6 +80,8 @@ pub(super) struct WriteState<T> {
     pub(super) stream: role::Stream,
     /// Values that come home from the bucket, since a command needs them.
     thaws: BTreeMap<Stub, Thawing>,
+    failed_thaws: thaw::FailedThaws,
+    pub(super) seeds: thaw::Seeds,
     /// Values that the refused commands of pipelines will need, each with the deadline of its command in monotonic milliseconds.
     thaws_ahead: VecDeque<(Wanted, u64)>,
 }
@@ -109,6 +111,8 @@ impl<T> WriteState<T> {
             durability: DurabilityState::default(),
             stream: role::Stream::default(),
             thaws: BTreeMap::new(),
+            failed_thaws: thaw::FailedThaws::default(),
+            seeds: thaw::Seeds::default(),
             thaws_ahead: VecDeque::new(),
         }
     }
@@ -141,7 +145,6 @@ impl<T> WriteState<T> {
     pub(super) fn observe(&mut self, changes: &[TabletChange]) {
         self.prefetches.apply(changes);
         self.expiry.apply(changes);
-        self.changes.apply(changes);
         self.stream.apply(changes);
     }
 

@@ -286,6 +286,33 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::gauge("strata_cold_keys", &[], "Keys whose values are in the bucket, in shards that this node leads.", |node, out| {
         out.set(node.archived(|shard| Some(shard.frozen?.keys)));
     }),
+    Metric::gauge(
+        "strata_cold_rows",
+        &[],
+        "Rows in the bucket: small keys, elements, stream entries and chunks of strings.",
+        |node, out| {
+            out.set(node.archived(|shard| Some(shard.frozen?.rows)));
+        },
+    ),
+    Metric::gauge("strata_hot_keys", &[], "Keys that are not cold, in the tiered shards that this node leads.", |node, out| {
+        out.set(node.archived(|shard| Some(shard.keys.saturating_sub(shard.frozen?.keys))));
+    }),
+    Metric::gauge("strata_hot_bytes", &[], "Size of those shards on this node's volume.", |node, out| {
+        out.set(node.archived(|shard| shard.frozen.map(|_| shard.file_bytes)));
+    }),
+    Metric::counter(
+        "strata_cold_requests_total",
+        &["cause"],
+        "Requests for cold data: `read`, `write`, `rewrite` or `upload`.",
+        |node, out| {
+            let Some(requests) = node.archive().map(|archive| archive.cold_requests.unwrap_or_default()) else { return };
+            for (cause, count) in
+                [("read", requests.reads), ("write", requests.writes), ("rewrite", requests.rewrites), ("upload", requests.uploads)]
+            {
+                out.add(&[&cause], count);
+            }
+        },
+    ),
     Metric::gauge("strata_cold_bytes", &[], "Size of the cold values in the bucket.", |node, out| {
         out.set(node.archived(|shard| Some(shard.frozen?.bytes)));
     }),

@@ -6,7 +6,7 @@
 use super::survey::TabletSurvey;
 use crate::{
     agreement::{AgreementKind, LogEntry},
-    bridge::{apply_effect, commands_of},
+    bridge::{ViewReader, apply_effect, commands_of},
     descriptor::{APPLIED_KEY, Applied, DESCRIPTOR_KEY, Descriptor},
     host::FIRST_GENERATION,
 };
@@ -31,6 +31,7 @@ use strata_kv::{
         record::{Body, DATABASES, Due, Prefix, Record, due_key},
         slab::{self, Summary},
     },
+    upkeep::tiering,
 };
 
 /// Maximum size of the entries that are read at once, in bytes.
@@ -131,6 +132,7 @@ impl Rebuild<'_> {
         each_record(tablet, |key, record| elements(key, record).map_or(Ok(()), |(from, to)| copy_rows(TabletFamily::Data, &from, &to)))?;
         copy_rows(TabletFamily::Data, slab::INDEX_BEGIN, slab::INDEX_END)?;
         self.replay(tablet, self.row.start, &[TabletFamily::Data], applied)?;
+        repair_index(remains, tablet)?;
 
         let (mut counts, mut removed) = (AllCounts::NONE, 0_u64);
         for database in 0..DATABASES {
@@ -164,6 +166,25 @@ impl Rebuild<'_> {
         applied.counts = counts;
         Ok(())
     }
+}
+
+fn repair_index(remains: &TabletRemains, tablet: &dyn Tablet) -> Result<(), EngineError> {
+    for is_first in [true, false] {
+        let is_exact = |family, from: &[u8], to: &[u8]| {
+            !is_first
+                || remains.read(if family == Family::Meta { TabletFamily::Meta } else { TabletFamily::Data }, from, to, &mut |_, _| {})
+        };
+        let effects =
+            tiering::repair_index(&ViewReader(tablet.snapshot()), is_exact).map_err(EngineError::failed("cannot read a summary"))?;
+        let (mut changes, mut counts) = (Vec::new(), AllCounts::NONE);
+        effects.into_iter().for_each(|effect| apply_effect(effect, &mut changes, &mut counts));
+        let removed = changes.iter().filter(|change| matches!(change, TabletChange::Delete(..))).count();
+        if removed > 0 {
+            tracing::warn!(removed, "removed outdated rows, and slabs of cold rows that are outdated or have lost their segment or key");
+        }
+        tablet.write(changes)?;
+    }
+    Ok(())
 }
 
 /// Visits the keys of clients, as they were before the first visit.

@@ -192,10 +192,10 @@ fn go_on(read: DiskRead<Token>, found: Result<Fetched, ErrorReply>, around: &Aro
         // A client that went away takes no reply.
         Err(error) => return drop(read.into_token().send(Outcome::Reply(Reply::Error(error)))),
     };
-    let (shard, from_bucket) = (read.shard(), std::mem::take(&mut found.from_bucket));
+    let (shard, used) = (read.shard(), std::mem::take(&mut found.used));
     let with = |read: DiskRead<Token>, value: &Thawed| read.with_frame(value.0.stub, Arc::new(value.1.clone()));
     perform(found.values.iter().fold(read, with), found, around);
-    for value in from_bucket.into_iter().filter_map(|value| around.segments.as_ref()?.keep(value)) {
+    for value in used.into_iter().filter_map(|value| around.segments.as_ref()?.keep(value)) {
         // A host that is busy hears of the next one.
         around.host.offer(Event::FrozenRead { shard, value }, drop);
     }

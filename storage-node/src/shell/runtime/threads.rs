@@ -84,8 +84,7 @@ impl Fatal {
 /// Starts the threads of a host. They run for as long as the process.
 pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Result<HostHandle, EngineError> {
     around.objects.iter().for_each(|objects| objects.add_permits(limits::THAW_REQUESTS_MAX));
-    let bucket = around.cold_objects.clone().zip(settings.tier.as_ref());
-    let segments = bucket.map(|(objects, tier)| Segments::new(objects, tier.layout.clone(), settings.memory.clone()));
+    let bucket = around.cold_objects.clone().zip(settings.tier.as_ref().map(|tier| tier.layout.clone()));
     let archive = around.cold_objects.clone().zip(settings.tier.as_ref()).filter(|_| settings.archive().is_some());
     let archived_log = archive.map(|(objects, tier)| Arc::new(ArchivedLog::new(objects, tier.layout.clone(), around.clock)));
     let (tick, clock, fatal, data_dir) =
@@ -94,6 +93,7 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
     let memory = settings.memory.clone();
     let replays = ReplayPool::start(settings.tier.as_ref().map_or(1, |tier| tier.replay_threads), memory.clone(), &fatal);
     let host = Host::new(settings, stores, clock.now())?;
+    let segments = bucket.map(|(objects, layout)| Segments::new(objects, layout, memory.clone(), host.cold_reads()));
     let inboxes = Arc::new(Inboxes::new(host.placement()));
     let (publish, routes) = watch::channel(Arc::new(RouteTable::default()));
     let readers = Arc::new(Readers::start(inboxes.clone(), clock, segments, memory.capacity_bytes()));

@@ -185,7 +185,7 @@ impl CensusJob {
         census.live.values().for_each(|live| all += *live);
         let dead = census.attached().map(|(number, segment)| u64::from(segment.bytes).saturating_sub(census.live_bytes(number)));
         let elsewhere = census.attached().filter(|(_, segment)| !segment.origin.is_empty()).map(|(number, _)| census.live_bytes(number));
-        Frozen { keys: all.keys, bytes: all.bytes, dead_bytes: dead.sum(), elsewhere_bytes: elsewhere.sum(), age_millis }
+        Frozen { keys: all.keys, rows: all.rows, bytes: all.bytes, dead_bytes: dead.sum(), elsewhere_bytes: elsewhere.sum(), age_millis }
     }
 }
 

@@ -66,7 +66,7 @@ pub(super) struct Context<'a> {
     pub(super) place: &'a Place,
     pub(super) layout: &'a Layout,
     pub(super) sizes: Sizes,
-    /// See [`TierSettings::slabs`](crate::host::TierSettings::slabs).
+    /// How rows are cut into slabs; none where only whole values move.
     pub(super) slabs: Option<SlabLayout>,
     pub(super) is_nearly_full: bool,
     pub(super) horizon: &'a Horizon,
@@ -125,6 +125,12 @@ impl Steps {
 
     pub(super) fn is_done(&self) -> bool {
         self.left.is_empty()
+    }
+
+    /// The size of the rows that its steps hold.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        let runs = self.left.iter().filter_map(|step| if let Maintenance::MoveOut(step) = step { Some(&step.2) } else { None });
+        runs.flatten().map(|run| run.memory_bytes() as u64).sum()
     }
 
     pub(super) fn poll(&mut self, pacer: &Pacer) -> Option<Action> {

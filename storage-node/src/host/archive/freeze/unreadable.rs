@@ -38,7 +38,8 @@ impl Unreadable {
     }
 
     pub(super) fn problem(&self, table: &str, shard: ShardId) -> Option<String> {
-        const REMEDY: &str = "make the objects readable again; if they are lost for good, delete or overwrite the keys";
+        const REMEDY: &str = "make the objects readable again; if they are lost for good, delete or overwrite the keys. For small keys that have moved \
+                              with tiering.rows, restore a backup or flush the table";
         let (count, named) = (self.keys.values().sum::<u64>(), self.named.join(", "));
         (count > 0).then(|| format!("cannot read {count} of the cold values of table {table} in shard {shard}, such as {named}: {REMEDY}"))
     }

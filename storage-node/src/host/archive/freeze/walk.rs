@@ -121,7 +121,7 @@ impl Walk {
         if let Stage::Gathering(gather) = &self.stage { gather.reads() } else { Reads::default() }
     }
 
-    /// The size of the values that it holds or is reading.
+    /// The size of the values and rows that it holds or is reading.
     pub(super) fn memory_bytes(&self) -> u64 {
         match &self.stage {
             Stage::Filling(batch) | Stage::Merged(batch) | Stage::Uploading { batch, .. } => batch.bytes as u64,
@@ -129,7 +129,8 @@ impl Walk {
             // A look copies what it has found into the batch.
             Stage::Looking { paid_bytes, batch_bytes, .. } => batch_bytes + 2 * paid_bytes,
             Stage::Gathering(gather) => gather.memory_bytes(),
-            Stage::Proposing(_) | Stage::Failed => 0,
+            Stage::Proposing(steps) => steps.memory_bytes(),
+            Stage::Failed => 0,
         }
     }
 

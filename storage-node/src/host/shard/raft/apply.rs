@@ -93,10 +93,12 @@ impl<T> Replica<T> {
         {
             places.push((entry.index, entry.term));
             let for_archive = cx.env.settings.tier.is_some().then(|| archived_entry(&entry, applied.hlc));
+            let first_change = changes.len();
             match apply_entry(self, entry, &mut changes, &mut applied) {
                 Ok(found) => comparison = found,
                 Err(reason) => return self.stop(cx, reason),
             }
+            self.writes.changes.apply(&changes[first_change..]);
             archived.extend(for_archive.map(|entry| strata_archive::Entry { hlc: applied.hlc, ..entry }));
         }
         if changes.iter().any(frees_space) {

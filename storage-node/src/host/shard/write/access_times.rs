@@ -53,8 +53,9 @@ impl<T> LoopContext<'_, T> {
     /// By the tick, where values move into the bucket.
     pub(crate) fn note_uses(&mut self, replica: &mut Replica<T>) {
         let Some(cold_after_ms) = self.cold_after_ms(replica.shard) else { return };
+        let tier = self.env.settings.tier.as_ref().zip(replica.descriptor.as_ref());
+        let moves_rows = tier.is_some_and(|(tier, descriptor)| tier.slabs_of(self.node.routes.catalog(), descriptor.table).is_some());
         let uses = replica.uses.get_or_insert_default();
-        let moves_rows = self.env.settings.tier.as_ref().is_some_and(|tier| tier.slabs.is_some());
         uses.inline_rest_ms.store(if moves_rows { cold_after_ms / 2 } else { u64::MAX }, Ordering::Relaxed);
         uses.rest_ms.store(cold_after_ms / limits::FREEZE_LOOKS, Ordering::Relaxed);
         let mut keys = uses.take();

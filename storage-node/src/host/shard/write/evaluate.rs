@@ -218,10 +218,9 @@ impl<T> Replica<T> {
                 continue;
             }
             let mut facts = cx.facts_on_loop(self, queued.random);
-            let uses = self.uses.clone().filter(|_| !queued.command.call.spec.is_write());
             facts.shortage = refusals.shortage;
-            Uses::tell(uses.as_ref(), hlc, &mut facts);
-            let (reply, mut evaluation) = match self.evaluate_in_memory(cx, &*tablet, &queued, (hlc, facts)) {
+            Uses::tell(self.uses.as_ref(), hlc, &mut facts);
+            let (reply, evaluation) = match self.evaluate_in_memory(cx, &*tablet, &queued, (hlc, facts)) {
                 Ok(evaluated) => evaluated,
                 Err(error @ (ReadError::Cold | ReadError::Long)) => {
                     let is_long = error == ReadError::Long || (queued.misses >= limits::PREFETCH_ATTEMPTS_MAX && cx.may_keep_moment());
@@ -241,7 +240,6 @@ impl<T> Replica<T> {
                 }
             };
             let reply = refusal.map_or(reply, Reply::Error);
-            uses.into_iter().for_each(|uses| uses.note(std::mem::take(&mut evaluation.used)));
             self.conclude(cx, &mut result, (hlc, queued, reply), evaluation);
         }
         Some(result)
@@ -328,6 +326,10 @@ impl<T> Replica<T> {
     ) {
         let ((hlc, mut queued, mut reply), is_idle) = (done, evaluation.effects.is_empty());
         cx.count_lookups(&evaluation);
+        // A write of one key counts as its use.
+        if let Some(uses) = self.uses.as_ref().filter(|_| is_idle || queued.command.call.key_positions().nth(1).is_some()) {
+            uses.note(std::mem::take(&mut evaluation.used));
+        }
         self.writes.tickets.note(&evaluation.effects);
         self.writes.tickets.hand_out(&queued.command.call, self.slots(), &mut reply, || cx.env.rng.u64(..));
         let mut woken = queued.woken();

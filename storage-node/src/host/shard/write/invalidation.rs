@@ -12,7 +12,7 @@ use crate::{
     limits,
 };
 use strata_engine::tablet::{TabletChange, TabletFamily};
-use strata_kv::connection::changes::ChangeLog;
+use strata_kv::{Family, connection::changes::ChangeLog, format::slab};
 
 /// What a leader keeps while nodes ask for its changes.
 pub(crate) struct Changes<T> {
@@ -49,9 +49,10 @@ impl<T> Changes<T> {
         self.log.iter_mut().for_each(|log| log.trim(bytes_max));
     }
 
-    /// Follows a batch that is written to the tablet.
+    /// Follows an entry that is applied. One that writes a summary of records only moves them, and changes no value.
     pub(crate) fn apply(&mut self, changes: &[TabletChange]) {
-        let Some(log) = &mut self.log else { return };
+        let is_move = |change: &TabletChange| matches!(change, TabletChange::Put(TabletFamily::Data, key, _) if matches!(slab::split_index_key(key), Some((Family::Meta, _))));
+        let Some(log) = self.log.as_mut().filter(|_| !changes.iter().any(is_move)) else { return };
         for change in changes {
             match change {
                 TabletChange::Put(TabletFamily::Meta, key, _) | TabletChange::Delete(TabletFamily::Meta, key) => log.note(key),
@@ -97,5 +98,22 @@ impl<T> Replica<T> {
 
     pub(crate) fn ask_for_changes(&mut self, question: Queued<T>, now_ms: u64) {
         self.writes.changes.ask(question, now_ms);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strata_kv::format::record::meta_key;
+
+    #[test]
+    fn a_key_that_moves_into_a_slab_has_not_changed() {
+        let mut changes = Changes::<()> { log: Some(ChangeLog::new(1)), ..Changes::default() };
+        let (empty, key) = (changes.bytes(), meta_key(b"key"));
+        let summary = TabletChange::Put(TabletFamily::Data, slab::index_key(Family::Meta, &key), "summary".into());
+        changes.apply(&[TabletChange::Delete(TabletFamily::Meta, key.clone()), summary]);
+        assert_eq!(changes.bytes(), empty);
+        changes.apply(&[TabletChange::Delete(TabletFamily::Meta, key)]);
+        assert!(changes.bytes() > empty);
     }
 }

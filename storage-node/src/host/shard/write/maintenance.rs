@@ -113,7 +113,7 @@ impl<T> Replica<T> {
         let lead_ms = if let Maintenance::Stream { lead_ms, .. } = step { *lead_ms } else { 0 };
         let hlc = self.writes.hlc.next(cx.env.now_ms + lead_ms);
         let round = self.writes.overlay.begin_round();
-        let facts = Facts { notifications: cx.shared.notifications, ..cx.facts(self, 0) };
+        let facts = Facts { notifications: cx.shared.notifications, is_nearly_full: cx.node.is_nearly_full(), ..cx.facts(self, 0) };
         let mut view = View::with_facts(&reader, &mut self.writes.overlay, hlc, facts);
         let kept = step.evaluate(&mut view).inspect_err(|_| view.undo());
         let evaluation = view.finish();

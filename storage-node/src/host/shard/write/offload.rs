@@ -40,6 +40,8 @@ pub(crate) struct Offloaded {
     hlc: Hlc,
     /// Until when it is waited for, in monotonic milliseconds.
     until_ms: u64,
+    /// The seed of its random choices.
+    random: u64,
     /// The fields of [`Queued`] by which a blocked command keeps its place.
     waiting_place: Option<WaitingPlace>,
     waiting_until_ms: Option<u64>,
@@ -134,7 +136,7 @@ impl<T> ShardTurn<'_, T> {
         };
         let offloaded = replica.writes.offloaded.take().expect("the replica was chosen for having one");
         let Offloaded { waiting_place, waiting_until_ms, woken_by, .. } = offloaded.clone();
-        let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, self.cx.env.rng.u64(..)) };
+        let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, offloaded.random) };
         match found {
             _ if !replica.is_serving() => self.cx.env.refuse(queued.command.token, NotDone::NotLeader(None)),
             Ok(Found { reply, evaluation, parts, .. }) if parts.is_empty() => {
@@ -163,8 +165,14 @@ impl<T> Replica<T> {
         let moment = Some(KeptMoment::new(moment, &cx.node.common));
         let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
         let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
-        self.writes.offloaded =
-            Some(Offloaded { hlc, until_ms, waiting_place: *waiting_place, waiting_until_ms: *waiting_until_ms, woken_by });
+        self.writes.offloaded = Some(Offloaded {
+            hlc,
+            until_ms,
+            random: queued.random,
+            waiting_place: *waiting_place,
+            waiting_until_ms: *waiting_until_ms,
+            woken_by,
+        });
         let grant = Grant {
             tablet,
             generation: self.generation,

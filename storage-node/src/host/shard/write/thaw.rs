@@ -8,10 +8,17 @@
 //! No queue waits for the bucket, and no other client. The rest of a refused command's pipeline is refused too, each command after a dry run
 //! that finds its values. So a pipeline waits for one round trip, and not for one per command.
 
+mod seeds;
+mod unreadable;
+
+pub(super) use seeds::Seeds;
+pub(super) use unreadable::FailedThaws;
+pub use unreadable::unreadable;
+
 use super::{maintenance::Maintenance, prefetch, queue::Queued};
 use crate::{
     host::{
-        Command, NotDone,
+        Command, NotDone, Outcome,
         mail::message::Feed,
         shard::{ShardTurn, context::LoopContext, read::budget::ReadBudget, replica::Replica},
     },
@@ -34,13 +41,18 @@ use strata_archive::{
 use strata_base::{Hlc, IncarnationId, ShardId};
 use strata_engine::tablet::Tablet;
 use strata_kv::{
-    ReadError, View,
+    ErrorReply, ReadError, Reply, View,
+    command::Call as KvCall,
     format::{
-        cold::{Frame, Segment, Subject, Wanted, WantedRows},
+        cold::{Frame, Segment, Wanted},
         record::Stub,
     },
     upkeep::tiering,
 };
+
+const NO_ROOM: ErrorReply = ErrorReply::fixed(
+    "OOM the command would bring a range of rows back from the object store, and the disk is nearly full: try again later, or grow the volume",
+);
 
 /// A value on its way home.
 #[derive(Debug)]
@@ -85,12 +97,8 @@ pub struct ReadValue {
 }
 
 impl ReadValue {
-    /// None for the slab of a scan, of which nothing comes home. Also none while the values that `node_bytes` counts have used up their
-    /// share: the shard then hears of a later read.
+    /// None while the values that `node_bytes` counts have used up their share: the shard then hears of a later read.
     pub fn admit(account: &Account, node_bytes: &Arc<AtomicU64>, value: Arc<(Wanted, Frame)>) -> Option<Arc<ReadValue>> {
-        if matches!(value.0.subject, Subject::Slab(WantedRows { fingerprints: None, .. })) {
-            return None;
-        }
         let list_bytes = size_of_val(value.1.records());
         let memory = ThawMemory::take(account, node_bytes, value.0.open_bytes().saturating_add(list_bytes as u32))?;
         Some(Arc::new(ReadValue { value, _memory: memory }))
@@ -120,18 +128,21 @@ impl<T> ShardTurn<'_, T> {
     /// The bucket answered. Where it has failed, whoever needs the value asks again.
     pub(crate) fn on_thawed(&mut self, shard: ShardId, stub: Stub, answered: &Answered) {
         let Some(replica) = self.replicas.get_mut(&shard) else { return };
-        if let Some(Thawing::Asked { wanted, memory }) = replica.writes.thaws.remove(&stub)
-            && let Some(frame) = opened(&wanted, answered)
-        {
-            replica.writes.thaws.insert(stub, Thawing::Here { step: Maintenance::Thaw(Arc::new((wanted, frame))), _memory: memory });
-            replica.settle_thaws(&mut self.cx);
+        if let Some(Thawing::Asked { wanted, memory }) = replica.writes.thaws.remove(&stub) {
+            let (frame, has_store_failed) = (opened(&wanted, answered), answered.as_ref().is_err_and(|error| !error.is_not_found()));
+            replica.writes.failed_thaws.note(stub, frame.is_none() && !has_store_failed, self.cx.env.now.monotonic_ms);
+            if let Some(frame) = frame {
+                replica.writes.thaws.insert(stub, Thawing::Here { step: Maintenance::Thaw(Arc::new((wanted, frame))), _memory: memory });
+                replica.settle_thaws(&mut self.cx);
+            }
         }
         self.cx.touch(shard);
     }
 
     /// A client has read a value from the bucket.
     pub(crate) fn on_frozen_read(&mut self, shard: ShardId, value: Arc<ReadValue>) {
-        if !self.cx.may_thaw_for_reads() {
+        // A walk in a hurry would soon upload a whole slab again.
+        if !self.cx.may_thaw_for_reads() || (value.value.0.is_range() && self.cx.node.is_nearly_full()) {
             return;
         }
         let since_ms = self.cx.env.now_ms.saturating_sub(self.cx.cold_after_ms(shard).unwrap_or(u64::MAX));
@@ -147,7 +158,17 @@ impl<T> ShardTurn<'_, T> {
 impl<T> LoopContext<'_, T> {
     /// A disk that is nearly full is for writes, and so is a log that nobody can archive.
     fn may_thaw_for_reads(&self) -> bool {
-        !self.node.has_less_than(2 * self.node.disk.reserve_bytes) && !self.shared.is_archive_full(&self.env.settings, self.archive)
+        !self.is_near_reserve() && !self.shared.is_archive_full(&self.env.settings, self.archive)
+    }
+
+    fn is_near_reserve(&self) -> bool {
+        self.node.has_less_than(2 * self.node.disk.reserve_bytes)
+    }
+
+    /// Whether a command only passes the rows of a slab, and may not fill the disk with them. A plain write may be about to free space.
+    fn lacks_room_for(&self, call: &KvCall, wanted: &Wanted) -> bool {
+        let may_only_read = ["scripting", "transactions"].contains(&call.spec.group) || call.spec.name.eq_ignore_ascii_case("xreadgroup");
+        wanted.is_range() && (!call.spec.is_write() || may_only_read) && self.is_near_reserve()
     }
 
     /// Whether the node may fetch a value that no command waits for yet. That leaves half of the memory and a quarter of the requests to
@@ -173,10 +194,17 @@ impl<T> Replica<T> {
             queued.command.room.halt();
             return cx.env.refuse(queued.command.token, NotDone::Loading);
         };
-        queued.command.room.halt_for_thaw();
-        for wanted in &wanted {
+        let lacks_room = wanted.iter().any(|wanted| cx.lacks_room_for(&queued.command.call, wanted));
+        for wanted in wanted.iter().filter(|_| !lacks_room) {
             self.begin_thaw(cx, wanted);
         }
+        let error = if lacks_room { Some(NO_ROOM) } else { self.unreadable_among(cx, &wanted) };
+        // An error would leave no mark, and the original of a retry might still succeed.
+        if let Some(error) = error.filter(|_| queued.command.tag.is_none_or(|tag| !tag.is_retry)) {
+            self.pass_on(queued.woken());
+            return cx.env.done(queued.command.token, Outcome::Reply(Reply::Error(error)));
+        }
+        queued.command.room.halt_for_thaw();
         // Its other keys or members may be cold too, so it is refused like those behind it. A woken command must not pass its turn on.
         let call = &queued.command.call;
         let may_need_more =
@@ -185,6 +213,12 @@ impl<T> Replica<T> {
             return self.writes.push_front(queued);
         }
         cx.env.refuse(queued.command.token, NotDone::Frozen);
+    }
+
+    fn unreadable_among(&self, cx: &LoopContext<'_, T>, wanted: &[Wanted]) -> Option<ErrorReply> {
+        let wanted = wanted.iter().find(|wanted| self.writes.failed_thaws.is_unreadable(wanted.stub, cx.env.now.monotonic_ms))?;
+        let tier = cx.env.settings.tier.as_ref()?;
+        Some(unreadable(wanted, request_of(wanted.stub, &wanted.segment, &tier.place, &tier.layout)?.request.key()))
     }
 
     /// Refuses a command of a pipeline that waits for a cold value, and fetches what it will need. Breaks if the queue has to wait for a
@@ -203,7 +237,9 @@ impl<T> Replica<T> {
         let (wanted, result) = tiering::needed_by(call, &mut View::with_facts(&budget, &mut self.writes.overlay, hlc, facts));
         let is_uncached = result == Err(ReadError::Cold) && !budget.lacked_records();
         drop(reader);
-        for wanted in wanted.into_iter().filter(|wanted| wanted.key().len() <= limits::THAW_AHEAD_KEY_BYTES_MAX) {
+        let needs_slabs = wanted.iter().any(Wanted::is_slab);
+        let wanted = wanted.into_iter().filter(|wanted| !cx.lacks_room_for(call, wanted));
+        for wanted in wanted.filter(|wanted| wanted.key().len() <= limits::THAW_AHEAD_KEY_BYTES_MAX) {
             let ahead = &mut self.writes.thaws_ahead;
             if let Some((known, _)) = ahead.iter_mut().find(|(known, _)| known.stub == wanted.stub) {
                 known.absorb(&wanted);
@@ -216,6 +252,9 @@ impl<T> Replica<T> {
             self.writes.push_front(Queued { misses: queued.misses + 1, ..queued });
             cx.prefetch_queue(self);
             return ControlFlow::Break(());
+        }
+        if needs_slabs {
+            self.writes.seeds.keep(&queued.command.call, queued.random);
         }
         self.pass_on(queued.woken());
         cx.env.refuse(queued.command.token, NotDone::Frozen);

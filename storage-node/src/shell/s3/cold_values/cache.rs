@@ -7,7 +7,10 @@ use crate::{
     memory::{Account, Purpose, Reservation},
 };
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+};
 use strata_archive::shares::Shares;
 
 /// The memory of an entry beside its slab: two copies of its name, and their places.
@@ -36,15 +39,16 @@ impl SlabCache {
         self.slabs.get(name).cloned()
     }
 
-    /// Keeps a copy, since an answer may be part of a larger buffer.
-    pub(super) fn insert(&mut self, name: SlabName, slab: &[u8], now_ms: u64) {
+    /// Keeps a copy, since an answer may be part of a larger buffer. Returns false if it has the slab already.
+    pub(super) fn insert(&mut self, name: SlabName, slab: &[u8], now_ms: u64) -> bool {
         if self.slabs.contains_key(&name) || slab.len() > self.bytes_max / 4 {
-            return;
+            return !self.slabs.contains_key(&name);
         }
         self.reserved.resize(self.reserved.bytes() + slab.len() + ENTRY_BYTES);
         self.slabs.insert(name.clone(), Bytes::copy_from_slice(slab));
         self.order.push_back((now_ms, name));
         self.evict(now_ms);
+        true
     }
 
     fn evict(&mut self, now_ms: u64) {
@@ -58,15 +62,46 @@ impl SlabCache {
     }
 }
 
+/// The slabs that were fetched last, by the hashes of their names.
+#[derive(Default)]
+pub(super) struct Fetches {
+    hashes: BTreeSet<u64>,
+    order: VecDeque<u64>,
+}
+
+impl Fetches {
+    /// Notes a fetch. Returns whether the slab was among the last ones before.
+    pub(super) fn is_repeated(&mut self, name: &SlabName) -> bool {
+        let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(name);
+        if !self.hashes.insert(hash) {
+            return true;
+        }
+        self.order.push_back(hash);
+        if self.order.len() > limits::FETCHES_REMEMBERED
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.hashes.remove(&oldest);
+        }
+        false
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
+    fn a_fetch_is_remembered_until_many_others_have_followed() {
+        let (mut fetches, count) = (Fetches::default(), limits::FETCHES_REMEMBERED as u64);
+        let mut repeated = |offsets: std::ops::Range<u64>| offsets.filter(|offset| fetches.is_repeated(&(String::new(), *offset))).count();
+        assert_eq!([repeated(0..count), repeated(0..5), repeated(count..count + 5), repeated(0..5)], [0, 5, 0, 0]);
+    }
+
+    #[test]
     fn slabs_leave_by_age_and_by_size() {
         let mut cache = SlabCache { bytes_max: 40_000, ..SlabCache::new(&Account::default()) };
         let name = |offset: u64| ("segment".to_owned(), offset);
-        (0..5).for_each(|offset| cache.insert(name(offset), &[0; 9_000], offset));
+        (0..5).for_each(|offset| assert!(cache.insert(name(offset), &[0; 9_000], offset)));
         let kept = |cache: &mut SlabCache, now_ms| (0..5).filter(|offset| cache.get(&name(*offset), now_ms).is_some()).collect::<Vec<_>>();
         assert_eq!(kept(&mut cache, 5), [1, 2, 3, 4]);
         assert_eq!(kept(&mut cache, limits::SLAB_CACHE_MILLIS + 2), [3, 4]);

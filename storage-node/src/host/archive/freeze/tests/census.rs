@@ -36,6 +36,17 @@ fn leaders_that_finish_no_walk_move_all_values_and_free_their_segments() {
 }
 
 #[test]
+fn leaders_that_finish_no_walk_reach_the_last_keys_of_a_hash_tag() {
+    let mut node = Node::new(1, Some(800));
+    node.host.archiver_mut().0.settings.part_bytes = PART_BYTES / 4_096;
+    node.has_workers = true;
+    node.fill_below("{tag}:early", 1, SMALL_KEYS, 1);
+    node.fill_below("{tag}:late", 1, 1, 2 * KIB);
+    node.tablet(1).flush().expect("memory takes it");
+    change_leaders_until(&mut node, "the last value is cold", |node| has_frozen(node, 1, 1));
+}
+
+#[test]
 fn a_node_counts_one_shard_at_a_time_and_rests_unless_its_disk_is_nearly_full() {
     for (free_percent, apart) in [(50, 50..60), (20, 10..20)] {
         let mut node = Node::new(3, Some(800));

@@ -125,7 +125,10 @@ fn census(bucket: &MemoryObjects, shard: ShardId, needs_first: bool, has_pins: b
         match action {
             Some(Action::Count(_)) => {
                 let rows = (0..3).map(|number| (number, row(if needs_first && number == 0 { Hlc::ZERO } else { Hlc::from_millis(2) })));
-                job.on_counted(Ok(Census { segments: rows.collect(), live: [(0, Live { frames: 1, keys: 1, bytes: 1 })].into() }), now_ms);
+                job.on_counted(
+                    Ok(Census { segments: rows.collect(), live: [(0, Live { frames: 1, keys: 1, rows: 0, bytes: 1 })].into() }),
+                    now_ms,
+                );
             }
             Some(Action::Call(call)) => {
                 let away = ObjectError::new(ErrorClass::Unreachable, "the store is away");

@@ -187,8 +187,13 @@ impl Node {
 
     /// Writes old strings of one length.
     pub(super) fn fill(&self, shard: u64, keys: u64, value_bytes: usize) {
+        self.fill_below("key", shard, keys, value_bytes);
+    }
+
+    /// Likewise with another prefix of the keys.
+    pub(super) fn fill_below(&self, prefix: &str, shard: u64, keys: u64, value_bytes: usize) {
         for key in 0..keys {
-            let words = vec![Bytes::from("SET"), Bytes::from(format!("key:{key}")), Bytes::from(vec![key as u8; value_bytes])];
+            let words = vec![Bytes::from("SET"), Bytes::from(format!("{prefix}:{key}")), Bytes::from(vec![key as u8; value_bytes])];
             let call = command::parse(words).expect("it is well-formed");
             self.write(shard, 1 + key, |view| drop(call.evaluate(view)));
         }

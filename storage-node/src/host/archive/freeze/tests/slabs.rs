@@ -58,3 +58,16 @@ fn no_row_leaves_the_volume_before_its_segment_is_read_back() {
     node.run_until("all is tiered", |node| has_frozen(node, 1, 100));
     assert_eq!(local_keys(&node), 0);
 }
+
+#[test]
+fn a_scan_in_the_queue_brings_no_slab_to_a_disk_that_is_nearly_full() {
+    for (free_gib, fetches) in [(3, false), (50, true)] {
+        let mut node = with_small_values(50);
+        node.run_until("all is tiered", |node| has_frozen(node, 1, 50));
+        let disk = &mut node.host.state_mut().disk;
+        (disk.total_bytes, disk.reserve_bytes, disk.free_bytes) = (100 << 30, 2 << 30, free_gib << 30);
+        node.pass_ticks(1);
+        send(&mut node, [command("SCAN 0", 0)]);
+        assert_eq!(!round_trips(&mut node).is_empty(), fetches, "with {free_gib} GiB free");
+    }
+}
