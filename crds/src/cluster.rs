@@ -11,6 +11,7 @@ mod recovery;
 mod split;
 mod status;
 mod tables;
+mod tiering;
 
 pub use access::{AccessStatus, Auth, ClientTls, TlsMode};
 pub use archive::{Archive, ArchiveLocation, ArchiveStatus, OnStoreDown};
@@ -23,13 +24,14 @@ pub use recovery::{LostQuorum, RecoveredShard, Repair};
 pub use split::{SplitPolicy, SplitStatus};
 pub use status::{
     AddingArchive, ClusterPhase, FeatureLevelStatus, KVClusterStatus, MemberState, MemberStatus, RecoveryStatus, RestoreProgress,
-    RolloutStatus, ShardsStatus, SourceDependency, TieringStatus, WorkStatus,
+    RolloutStatus, ShardsStatus, SourceDependency, WorkStatus,
 };
 pub use tables::{DeclaredState, LoadProgress, TablePhase, TableSpec, TableStatus};
+pub use tiering::{ColdRequests, TableTiering, Tiering, TieringStatus};
 
 use crate::{
     Period, Reference, ServiceSettings, Size,
-    quantity::{is_bytes, is_immutable, is_minutes, is_period, is_quantity},
+    quantity::{is_bytes, is_immutable, is_period, is_quantity},
 };
 use k8s_openapi::api::{
     core::v1::{
@@ -98,7 +100,10 @@ use std::collections::BTreeMap;
     validation = tables::guards_tables(),
     validation = tables::keeps_tables(),
     validation = tables::tables_fit_nodes(),
-    validation = has_bucket_for_tiering(),
+    validation = tiering::has_bucket(),
+    validation = tiering::has_age_for_rows(),
+    validation = tiering::has_retention_for_rows(),
+    validation = tiering::has_level_for_rows(),
     validation = mirror::has_bucket_for_changes(),
     validation = mirror::has_level_for_changes(),
     validation = mirror::standby_has_mirror(),
@@ -314,12 +319,6 @@ fn keeps_archive() -> Rule {
     Rule::new(format!("has(self.spec.archive) || !has(oldSelf.spec.archive) || ({IS_UNARCHIVED})"))
         .message("spec.archive cannot be removed once archiving has begun: create a new cluster and load the data into it")
         .field_path(".spec.archive")
-}
-
-fn has_bucket_for_tiering() -> Rule {
-    Rule::new("!has(self.tiering) || has(self.archive)")
-        .message("spec.tiering needs a bucket: add spec.archive, or remove spec.tiering")
-        .field_path(".tiering")
 }
 
 /// Data and log share the volume: were the log allowed to fill it, the bound would never be reached.
@@ -584,22 +583,6 @@ pub struct Checkpoint {
 impl Default for Checkpoint {
     fn default() -> Checkpoint {
         Checkpoint { interval: Period("6h".to_owned()) }
-    }
-}
-
-/// Which values move to the bucket. Keys, and values of up to 1 KiB, stay on the volumes. Commands work as before, but a command that needs
-/// a moved value waits for a request to the bucket.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", default)]
-pub struct Tiering {
-    /// A value moves to the bucket when no client has read or written it for this long. The minimum is 1m. Default: 168h.
-    #[schemars(extend("x-kubernetes-validations" = [is_minutes("spec.tiering.coldAfter")]))]
-    pub cold_after: Period,
-}
-
-impl Default for Tiering {
-    fn default() -> Tiering {
-        Tiering { cold_after: Period("168h".to_owned()) }
     }
 }
 

@@ -60,12 +60,12 @@ mod service;
 pub use backup::{BackupCheckpoint, KVBackup, KVBackupSpec, KVBackupStatus};
 pub use cluster::{
     AccessStatus, Acknowledge, AddingArchive, Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClientTls,
-    ClusterPhase, CurrentRole, DEFAULT_TABLE, DeclaredState, DeletionPolicy, DurabilityPolicy, FeatureLevelStatus, ImagePullPolicy,
-    KVCluster, KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, LoadProgress, LostQuorum, MemberState, MemberStatus, Mirror,
-    MirrorLocal, MirrorStatus, MirrorTls, NetworkPolicySettings, OnStoreDown, PodTemplate, QuarantineStatus, ReadFrom, Reads,
+    ClusterPhase, ColdRequests, CurrentRole, DEFAULT_TABLE, DeclaredState, DeletionPolicy, DurabilityPolicy, FeatureLevelStatus,
+    ImagePullPolicy, KVCluster, KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, LoadProgress, LostQuorum, MemberState, MemberStatus,
+    Mirror, MirrorLocal, MirrorStatus, MirrorTls, NetworkPolicySettings, OnStoreDown, PodTemplate, QuarantineStatus, ReadFrom, Reads,
     RecoveredShard, RecoveryStatus, Repair, Resources, RestoreProgress, Role, RolloutStatus, Scrub, ScrubStatus, ShardsStatus, Slots,
-    SourceDependency, SplitPolicy, SplitStatus, Storage, StreamSpec, StreamStatus, TablePhase, TableSpec, TableStatus, Tiering,
-    TieringStatus, TlsMode, Update, VolumePolicy, WorkStatus,
+    SourceDependency, SplitPolicy, SplitStatus, Storage, StreamSpec, StreamStatus, TablePhase, TableSpec, TableStatus, TableTiering,
+    Tiering, TieringStatus, TlsMode, Update, VolumePolicy, WorkStatus,
 };
 pub use cluster::{ArchiveLocation, ArchiveStatus, CleanupStatus, Hold, HoldState, HoldStatus};
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};

@@ -30,6 +30,7 @@ pub fn catalog(seen: &Observation) -> &Catalog {
         recoveries: Vec::new(),
         durability: BTreeMap::new(),
         streams: BTreeMap::new(),
+        tiered_rows: BTreeSet::new(),
     };
     reports(seen).map(|(_, report)| &report.catalog).max_by_key(|catalog| catalog.version).unwrap_or(&EMPTY)
 }

@@ -3324,6 +3324,15 @@ spec:
                       - Active
                       - Dropped
                       type: string
+                    tiering:
+                      description: Which data of the table moves to the bucket, beside the large values that `spec.tiering` moves.
+                      nullable: true
+                      properties:
+                        rows:
+                          default: false
+                          description: 'Whether the table''s rows move, as in `spec.tiering.rows`, which does not apply to it. `spec.tiering.coldAfter` does. Default: false.'
+                          type: boolean
+                      type: object
                   required:
                   - name
                   type: object
@@ -3354,6 +3363,9 @@ spec:
                     x-kubernetes-validations:
                     - message: 'spec.tiering.coldAfter is not a time of 1m or more: write a whole number above zero with m or h, such as 168h'
                       rule: self.matches('^[1-9][0-9]*[mh]$')
+                  rows:
+                    description: 'Whether the default table also moves small keys, values of any size, and the old entries of streams. Without it, keys and values of up to 1 KiB stay on the volumes. Requires `spec.archive.retention` and feature level 11. If you turn it off, rows that have moved stay in the bucket until clients use them. Default: false.'
+                    type: boolean
                 type: object
               tls:
                 description: TLS on the client ports. Adding or removing this field restarts the nodes one by one. Replacing the certificate needs no restart. By default, clients connect without TLS.
@@ -3483,6 +3495,15 @@ spec:
             - fieldPath: .tiering
               message: 'spec.tiering needs a bucket: add spec.archive, or remove spec.tiering'
               rule: '!has(self.tiering) || has(self.archive)'
+            - fieldPath: .tiering
+              message: 'tiering.rows of a table needs spec.tiering and spec.archive: add them, or remove tiering.rows'
+              rule: has(self.tiering) || !((has(self.tiering) && has(self.tiering.rows) && self.tiering.rows) || self.tables.exists(t, t.state != 'Dropped' && has(t.tiering) && t.tiering.rows))
+            - fieldPath: .archive.retention
+              message: 'tiering.rows needs a retention, or the bucket grows without end: set spec.archive.retention, or remove tiering.rows'
+              rule: '!has(self.archive) || has(self.archive.retention) || !((has(self.tiering) && has(self.tiering.rows) && self.tiering.rows) || self.tables.exists(t, t.state != ''Dropped'' && has(t.tiering) && t.tiering.rows))'
+            - fieldPath: .featureLevel
+              message: 'tiering.rows needs feature level 11: raise spec.featureLevel, or remove tiering.rows'
+              rule: '!has(self.featureLevel) || self.featureLevel >= 11 || !((has(self.tiering) && has(self.tiering.rows) && self.tiering.rows) || self.tables.exists(t, t.state != ''Dropped'' && has(t.tiering) && t.tiering.rows))'
             - message: 'changes needs a bucket: add spec.archive, or remove changes'
               rule: has(self.archive) || !((has(self.changes) && self.changes) || self.tables.exists(t, has(t.changes) && t.changes))
             - fieldPath: .featureLevel
@@ -4272,6 +4293,11 @@ spec:
                     description: Number of keys whose values are in the bucket.
                     format: int64
                     type: integer
+                  coldRows:
+                    default: 0
+                    description: 'Number of rows that `tiering.rows` has moved to the bucket: small keys, elements, stream entries and chunks of strings.'
+                    format: int64
+                    type: integer
                   deadBytes:
                     default: 0
                     description: Size of deleted and overwritten values that still take up space in the bucket, in bytes. The cluster rewrites an object in the bucket when most of its values are deleted or overwritten.
@@ -4282,11 +4308,45 @@ spec:
                     description: Size of the data on the volumes, in bytes. Only one replica of each shard is counted.
                     format: int64
                     type: integer
+                  hotKeys:
+                    default: 0
+                    description: Number of the other keys. With `tiering.rows`, parts of their collections and streams may be in the bucket.
+                    format: int64
+                    type: integer
                   parentBytes:
                     default: 0
                     description: Size of the values that a restored cluster still reads from the archive that it was restored from, in bytes. The cluster copies these values into its own archive in the background.
                     format: int64
                     type: integer
+                  requests:
+                    default:
+                      reads: 0
+                      rewrites: 0
+                      uploads: 0
+                      writes: 0
+                    description: Requests to the bucket for cold data, by cause. Each node counts from its last start.
+                    properties:
+                      reads:
+                        default: 0
+                        description: GETs for commands that only read.
+                        format: int64
+                        type: integer
+                      rewrites:
+                        default: 0
+                        description: GETs for data that is merged or copied into a new object.
+                        format: int64
+                        type: integer
+                      uploads:
+                        default: 0
+                        description: 'Requests for new objects: a PUT and a GET for each.'
+                        format: int64
+                        type: integer
+                      writes:
+                        default: 0
+                        description: GETs that bring data back to the volumes, for commands that write and for reads among them.
+                        format: int64
+                        type: integer
+                    type: object
                 required:
                 - coldBytes
                 - coldKeys

@@ -1,6 +1,8 @@
 //! What is known of a cluster.
 
-use super::{ArchiveStatus, CleanupStatus, LostQuorum, MirrorStatus, QuarantineStatus, RecoveredShard, ScrubStatus, SplitStatus};
+use super::{
+    ArchiveStatus, CleanupStatus, LostQuorum, MirrorStatus, QuarantineStatus, RecoveredShard, ScrubStatus, SplitStatus, TieringStatus,
+};
 use crate::{AccessStatus, Condition, Problem, Size, TableStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
@@ -112,31 +114,6 @@ pub struct FeatureLevelStatus {
     /// The highest level that the operator and all nodes support. This field is absent while any node does not respond to the operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub supported: Option<i32>,
-}
-
-/// Values in the bucket, as of the last time that each shard was searched for old values.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct TieringStatus {
-    /// Number of keys whose values are in the bucket.
-    pub cold_keys: i64,
-    /// Size of the values in the bucket, in bytes. Each value is stored once, not once per replica.
-    pub cold_bytes: i64,
-    /// Size of the data on the volumes, in bytes. Only one replica of each shard is counted.
-    #[serde(default)]
-    pub hot_bytes: i64,
-    /// Size of deleted and overwritten values that still take up space in the bucket, in bytes. The cluster rewrites an object in the
-    /// bucket when most of its values are deleted or overwritten.
-    #[serde(default)]
-    pub dead_bytes: i64,
-    /// Size of the values that a restored cluster still reads from the archive that it was restored from, in bytes. The cluster copies
-    /// these values into its own archive in the background.
-    #[serde(default)]
-    pub parent_bytes: i64,
-    /// How long a value must currently be unused before it moves to the bucket, such as 168h. This time is shorter than
-    /// `spec.tiering.coldAfter` while volumes are more than 70% full.
-    #[serde(default)]
-    pub cold_after: String,
 }
 
 /// Phase of a cluster.

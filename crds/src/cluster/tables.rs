@@ -1,6 +1,6 @@
 //! `spec.tables` and `status.tables` of a KVCluster.
 
-use super::{DurabilityPolicy, Mirror, Role, Slots, SplitPolicy, default_shards, mirror};
+use super::{DurabilityPolicy, Mirror, Role, Slots, SplitPolicy, TableTiering, default_shards, mirror};
 use crate::{Problem, SecretKeyReference, quantity::is_immutable};
 use kube::{KubeSchema, core::Rule};
 use schemars::JsonSchema;
@@ -28,6 +28,9 @@ pub struct TableSpec {
     /// When a write to the table is acknowledged, as in `spec.durability`, which does not apply to it. Default: when a majority has it on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<DurabilityPolicy>,
+    /// Which data of the table moves to the bucket, beside the large values that `spec.tiering` moves.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tiering: Option<TableTiering>,
     /// Whether the table has a change stream, as in `spec.changes`, which does not apply to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes: Option<bool>,

@@ -6,7 +6,7 @@ use crate::{
     observation::Observation,
 };
 use k8s_openapi::jiff::SignedDuration;
-use strata_crds::{ErrorClass, KVCluster, KVClusterStatus, RecoveryStatus};
+use strata_crds::{ErrorClass, KVCluster, KVClusterStatus, RecoveryStatus, TieringStatus};
 use strata_node_api::OrderKind;
 
 /// Whether a cached KVCluster shows that its pass needs live objects: it was edited, or its problem is about objects that no cache holds.
@@ -44,7 +44,13 @@ pub fn is_news(seen: &Observation, status: &KVClusterStatus) -> bool {
     // The id and the location can wait for the next write. An older CRD drops them, so they would be news in every pass.
     let next_location = |of: &KVClusterStatus| of.archive.as_ref().and_then(|archive| archive.next_location.clone());
     let archive = if next_location(old) == next_location(status) { old.archive.clone() } else { status.archive.clone() };
-    let status = &KVClusterStatus { archive, mirror: if is_steady { &old.mirror } else { &status.mirror }.clone(), ..status.clone() };
+    // So can the counts that each command may change.
+    let tiering = status.tiering.clone().map(|now| {
+        let TieringStatus { hot_keys, cold_rows, requests, .. } = *old.tiering.as_ref().unwrap_or(&now);
+        TieringStatus { hot_keys, cold_rows, requests, ..now }
+    });
+    let status =
+        &KVClusterStatus { archive, tiering, mirror: if is_steady { &old.mirror } else { &status.mirror }.clone(), ..status.clone() };
     let (Some(written), Some(now)) = (&old.recovery, &status.recovery) else { return old != status };
     KVClusterStatus { recovery: Some(written.clone()), ..status.clone() } != *old || has_moved(seen, written, now)
 }

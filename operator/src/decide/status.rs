@@ -20,7 +20,7 @@ use strata_crds::{
     ClusterPhase, Condition, ErrorClass, KVClusterStatus, MemberState, MemberStatus, Period, Problem, RolloutStatus, ShardsStatus, Slots,
     TieringStatus,
 };
-use strata_node_api::{Frozen, NodeState, ProblemClass, Report, ShardRole};
+use strata_node_api::{Frozen, NodeState, ProblemClass, Report, ShardReport, ShardRole};
 use strata_planner::{
     Policy, ShardView, View,
     rollout::{PodView, Rollout},
@@ -73,17 +73,27 @@ pub(super) fn keep_findings(seen: &Observation, status: &mut KVClusterStatus) {
 
 /// What leaders found in the bucket when they last looked for old values; none where nobody has.
 fn tiering(seen: &Observation) -> Option<TieringStatus> {
-    let shards = || seen.reports.values().flat_map(|report| &report.shards).filter_map(|shard| Some((shard.file_bytes, shard.frozen?)));
+    let shards = || seen.reports.values().flat_map(|report| &report.shards).filter_map(|shard| Some((shard, shard.frozen?)));
     let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
-    let sum = |of: fn(&(u64, Frozen)) -> u64| number(shards().map(|shard| of(&shard)).sum());
+    let sum = |of: fn(&ShardReport, Frozen) -> u64| number(shards().map(|(shard, frozen)| of(shard, frozen)).sum());
+    let asked = || seen.reports.values().filter_map(|report| report.archive.as_ref()?.cold_requests);
+    let requests = |of: fn(strata_node_api::ColdRequests) -> u64| number(asked().map(of).sum());
     let age_ms = shards().map(|(_, frozen)| frozen.age_millis).min()?;
     Some(TieringStatus {
-        cold_keys: sum(|(_, frozen)| frozen.keys),
-        cold_bytes: sum(|(_, frozen)| frozen.bytes),
-        hot_bytes: sum(|(file_bytes, _)| *file_bytes),
-        dead_bytes: sum(|(_, frozen)| frozen.dead_bytes),
-        parent_bytes: sum(|(_, frozen)| frozen.elsewhere_bytes),
+        cold_keys: sum(|_, frozen| frozen.keys),
+        hot_keys: sum(|shard, frozen| shard.keys.saturating_sub(frozen.keys)),
+        cold_rows: sum(|_, frozen| frozen.rows),
+        cold_bytes: sum(|_, frozen| frozen.bytes),
+        hot_bytes: sum(|shard, _| shard.file_bytes),
+        dead_bytes: sum(|_, frozen| frozen.dead_bytes),
+        parent_bytes: sum(|_, frozen| frozen.elsewhere_bytes),
         cold_after: Period::of_millis(age_ms).0,
+        requests: strata_crds::ColdRequests {
+            reads: requests(|asked| asked.reads),
+            writes: requests(|asked| asked.writes),
+            rewrites: requests(|asked| asked.rewrites),
+            uploads: requests(|asked| asked.uploads),
+        },
     })
 }
 

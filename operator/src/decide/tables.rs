@@ -17,6 +17,7 @@ mod load;
 mod report;
 mod split;
 mod streams;
+mod tiering;
 
 pub(super) use load::question;
 
@@ -84,6 +85,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     pass.begin_loads();
     pass.declare_users();
     pass.declare_durability();
+    pass.declare_tiering();
     pass.declare_streams();
     pass.declare_mirror_users();
     pass.next.recoveries.extend(super::recovery::unlisted(seen, life));

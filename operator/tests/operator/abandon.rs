@@ -109,7 +109,7 @@ fn a_new_archive_begins_without_a_leader_only_for_a_forced_recovery() {
 
 #[test]
 fn cold_values_must_be_copied_or_given_up_also_without_spec_tiering() {
-    for is_declared in [true, false] {
+    for (is_declared, cold_keys, cold_bytes) in [(true, 0, 0), (false, 1, 0), (false, 0, 1)] {
         let mut seen = abandoned("");
         if is_declared {
             seen.cluster.spec.tiering = Some(strata_crds::Tiering::default());
@@ -120,7 +120,8 @@ fn cold_values_must_be_copied_or_given_up_also_without_spec_tiering() {
                 seen.applied.insert(key, object.annotations()[ANNOTATION_FINGERPRINT].clone());
             }
         } else {
-            seen.cluster.status.get_or_insert_default().tiering.get_or_insert_default().cold_keys = 1;
+            seen.cluster.status.get_or_insert_default().tiering =
+                Some(strata_crds::TieringStatus { cold_keys, cold_bytes, ..Default::default() });
             // No leader counts them in this pass.
             seen.cluster.status.get_or_insert_default().tiering = decide(&seen).status.tiering;
         }

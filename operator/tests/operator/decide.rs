@@ -483,6 +483,7 @@ fn archiving(words: &[&str]) -> ArchiveReport {
         floor_millis: 0,
         obstacles: None,
         removed: 0,
+        cold_requests: None,
         problem: class.map(problem),
     }
 }

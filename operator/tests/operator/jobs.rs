@@ -244,6 +244,7 @@ fn a_backup_waits_with_the_class_of_the_store_and_goes_on() {
         floor_millis: 0,
         obstacles: None,
         removed: 0,
+        cold_requests: None,
         problem: Some(problem),
     };
     seen.reports.values_mut().for_each(|report| report.archive = Some(failing.clone()));

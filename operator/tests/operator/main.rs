@@ -24,4 +24,5 @@ mod splits;
 mod standby;
 mod status;
 mod tables;
+mod tiering;
 mod versions;

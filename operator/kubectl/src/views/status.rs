@@ -2,7 +2,10 @@
 
 use super::{View, cell, fields, section, size, table};
 use serde::Serialize;
-use strata_crds::{KVCluster, KVClusterStatus, MemberStatus, RecoveryStatus, ScrubStatus, ShardsStatus, StreamStatus, WorkStatus};
+use strata_crds::{
+    ColdRequests, KVCluster, KVClusterStatus, MemberStatus, RecoveryStatus, ScrubStatus, ShardsStatus, StreamStatus, TieringStatus,
+    WorkStatus,
+};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -41,6 +44,9 @@ impl View for Status {
             ("Shards", status.shards.as_ref().map(shards)),
             ("Feature level", status.feature_level.map(|level| format!("{} (supported: {})", level.current, cell(level.supported)))),
             ("Restorable", status.recovery.as_ref().map(recovery)),
+            ("Hot data", status.tiering.as_ref().map(|tiering| format!("{}, {} keys", size(tiering.hot_bytes), tiering.hot_keys))),
+            ("Cold data", status.tiering.as_ref().map(cold_data)),
+            ("Cold requests", status.tiering.as_ref().map(|tiering| cold_requests(tiering.requests))),
             ("Restore", status.restore.as_ref().map(|restore| format!("{}% of {}", restore.percent, size(restore.bytes_total)))),
             ("Needs source", status.depends_on_source.as_ref().map(|source| source.reason.clone())),
             (
@@ -96,6 +102,14 @@ fn recovery(recovery: &RecoveryStatus) -> String {
     let [earliest, latest] = [&recovery.earliest, &recovery.latest].map(|time| cell(time.as_ref().map(|time| time.0)));
     let estimate = recovery.estimated_restore_seconds.map(|seconds| format!(", about {seconds} s to restore")).unwrap_or_default();
     format!("{earliest} to {latest}, {} not archived{estimate}", size(recovery.bytes_at_risk))
+}
+
+fn cold_data(TieringStatus { cold_bytes, cold_keys, cold_rows, dead_bytes, cold_after, .. }: &TieringStatus) -> String {
+    format!("{}, {cold_keys} keys, {cold_rows} rows, unused for {cold_after}; {} dead", size(*cold_bytes), size(*dead_bytes))
+}
+
+fn cold_requests(ColdRequests { reads, writes, rewrites, uploads }: ColdRequests) -> String {
+    format!("{reads} for reads, {writes} for writes, {rewrites} for rewrites, {uploads} uploads")
 }
 
 fn member(member: &MemberStatus) -> [String; 7] {

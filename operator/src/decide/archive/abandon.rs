@@ -194,7 +194,12 @@ pub(crate) fn accepts_cold_loss(seen: &Observation) -> bool {
 
 /// Cold values outlast `spec.tiering`, and a restore inherits them.
 fn last_cold_values(seen: &Observation) -> Option<&TieringStatus> {
-    seen.cluster.status.as_ref()?.tiering.as_ref().filter(|last| last.cold_keys > 0)
+    seen.cluster.status.as_ref()?.tiering.as_ref().filter(|last| has_cold_data(last))
+}
+
+/// The old entries of a stream are cold, and its key is not.
+fn has_cold_data(tiering: &TieringStatus) -> bool {
+    tiering.cold_keys > 0 || tiering.cold_bytes > 0
 }
 
 /// The cold values for the status. A leader counts them only while it archives, and they must not be forgotten just when the archive is lost.
@@ -202,7 +207,7 @@ pub(crate) fn known_cold_values(seen: &Observation, counted: Option<TieringStatu
     let mut archives = seen.reports.values().map(|report| report.archive.as_ref());
     let can_count =
         !seen.reports.is_empty() && archives.all(|archive| archive.is_some_and(|own| own.is_registered && own.problem.is_none()));
-    if can_count || counted.as_ref().is_some_and(|now| now.cold_keys > 0) {
+    if can_count || counted.as_ref().is_some_and(has_cold_data) {
         return counted;
     }
     last_cold_values(seen).cloned().or(counted)

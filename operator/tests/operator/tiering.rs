@@ -1,0 +1,43 @@
+//! Which tables move their rows to the bucket, and what the status says of cold data.
+
+use crate::{
+    jobs::{serving, yaml},
+    tables::pass,
+};
+use strata_base::TableId;
+use strata_crds::{ClusterPhase, ErrorClass};
+use strata_operator::{decide::is_news, tables::catalog};
+
+#[test]
+fn each_table_opts_in_for_itself_from_level_11_on() {
+    let mut seen = serving();
+    seen.cluster.status.get_or_insert_default().phase = ClusterPhase::Running;
+    let mut declare = |level, default: bool, table: bool| {
+        let spec = &mut seen.cluster.spec;
+        (spec.feature_level, spec.tiering) = (Some(level), default.then(|| yaml("{rows: true}")));
+        spec.tables = vec![yaml(&format!("{{name: ids, shards: 1, replicationFactor: 1, tiering: {{rows: {table}}}}}"))];
+        (0..5).for_each(|_| pass(&mut seen));
+        let problems = seen.cluster.status.iter().flat_map(|status| &status.problems);
+        let refusals: String = problems.filter(|one| one.class == ErrorClass::WrongVersion).map(|one| &one.message[..]).collect();
+        ([TableId::DEFAULT, TableId(1)].map(|table| catalog(&seen).tiers_rows(table)), refusals)
+    };
+    assert_eq!(
+        declare(10, false, true),
+        ([false, false], "tiering.rows of table ids needs feature level 11: raise spec.featureLevel".into())
+    );
+    assert_eq!(declare(11, false, true), ([false, true], String::new()));
+    assert_eq!(declare(11, true, false), ([true, false], String::new()));
+}
+
+/// Each write of a status calls for a pass, and every command may change these counts.
+#[test]
+fn counts_of_requests_and_keys_alone_are_no_news() {
+    let mut seen = serving();
+    let written = seen.cluster.status.get_or_insert_default();
+    written.tiering = yaml("{coldKeys: 1, coldBytes: 1}");
+    let mut status = written.clone();
+    status.tiering = yaml("{coldKeys: 1, coldBytes: 1, hotKeys: 2, requests: {reads: 3}}");
+    assert!(!is_news(&seen, &status));
+    status.tiering = yaml("{coldKeys: 2, coldBytes: 1}");
+    assert!(is_news(&seen, &status));
+}
