@@ -43,7 +43,7 @@ mod servers;
 pub mod size;
 
 pub use rows::{
-    archive::worst_day::WorstDaySettings,
+    archive::{slabs::SlabSettings, worst_day::WorstDaySettings},
     commands::{rivals::RivalsSettings, wear::WearSettings},
     lab::measure as measure_on_lab,
     node::{cold::read_tablets, crowd::CrowdSettings},
@@ -108,6 +108,8 @@ pub struct Wish {
     pub crowd: CrowdSettings,
     /// The keys and the duration of the row `worst_day`.
     pub worst_day: WorstDaySettings,
+    /// The sizes of the rows `slabs_*`.
+    pub slabs: SlabSettings,
     /// etcd's program.
     pub etcd: Option<PathBuf>,
 }

@@ -3,7 +3,8 @@
 use clap::{Parser, Subcommand};
 use std::{path::PathBuf, time::Duration};
 use strata_bench::{
-    CrowdSettings, RivalsSettings, WearSettings, Wish, WorstDaySettings, help, measure_on_lab, parse_seconds, read_tablets, run, size,
+    CrowdSettings, RivalsSettings, SlabSettings, WearSettings, Wish, WorstDaySettings, help, measure_on_lab, parse_seconds, read_tablets,
+    run, size,
 };
 use strata_e2e::{failure::Failure, harness::kubernetes::lab::Lab, say::say};
 
@@ -90,6 +91,8 @@ struct Arguments {
     crowd: CrowdSettings,
     #[command(flatten)]
     worst_day: WorstDaySettings,
+    #[command(flatten)]
+    slabs: SlabSettings,
     /// Within the network of this lab, where this program starts itself.
     #[arg(long, hide = true)]
     lab: Option<String>,
@@ -137,6 +140,7 @@ impl Arguments {
             rivals: self.rivals.clone(),
             crowd: self.crowd.clone(),
             worst_day: self.worst_day.clone(),
+            slabs: self.slabs.clone(),
             etcd: self.etcd.clone(),
         }
     }

@@ -8,7 +8,7 @@ pub mod replication;
 pub mod targets;
 
 use crate::{Ground, Wish, measure::sample, servers::found_product};
-use archive::{attach, load, load_growth, restore, tiering, worst_day};
+use archive::{attach, load, load_growth, restore, slabs, tiering, worst_day};
 use commands::{collections, consumers, families, keyrange, queue, rivals, strings, walks, wear};
 use node::{blobs, cold, crowd, loops, scrub, slowest_turn, traces, write_path};
 use replication::{changes, moves, outrun, replicas, splits};
@@ -157,6 +157,7 @@ async fn of_disks_and_buckets(ground: &mut Ground) -> Result<(), Failure> {
     if ground.wish.names(worst_day::NAME) {
         worst_day::measure(ground).await?;
     }
+    slabs::rows(ground).await?;
     if ground.wish.has(load::NAME) {
         load::load(ground).await?;
     }

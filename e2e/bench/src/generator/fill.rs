@@ -33,18 +33,21 @@ pub async fn fill(routes: &Routes, value_bytes: usize, mut seed: u64) -> Result<
     Ok(())
 }
 
-/// Sets these keys in their order. A batch that is refused is sent again.
-pub async fn fill_in_order(node: &str, keys: &[u32], value_bytes: usize) -> Result<(), Failure> {
-    let noise = noise(1);
+/// Sets these keys in their order. A batch that is refused is sent again. Returns the number of refused commands.
+pub async fn fill_in_order(node: &str, keys: &[u32], value_bytes: usize) -> Result<u64, Failure> {
+    let (noise, mut refusals) = (noise(1), 0);
     let mut filler = Filler::open(node, Work::Set, &noise, value_bytes, 1).await?;
     for keys in keys.chunks(FILL_BATCH) {
         let taken = wait::until(FILL_DEADLINE, "a batch of SETs is taken", async || match filler.send(keys, 0).await {
-            Ok(refused @ 1..) => Err(format!("{node} refused {refused}")),
+            Ok(refused @ 1..) => {
+                refusals += refused as u64;
+                Err(format!("{node} refused {refused}"))
+            }
             outcome => Ok(outcome),
         });
         taken.await??;
     }
-    Ok(())
+    Ok(refusals)
 }
 
 /// The command that fills the keys of a load.

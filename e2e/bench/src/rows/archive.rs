@@ -4,5 +4,6 @@ pub mod attach;
 pub mod load;
 pub mod load_growth;
 pub mod restore;
+pub mod slabs;
 pub mod tiering;
 pub mod worst_day;

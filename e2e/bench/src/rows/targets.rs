@@ -1,7 +1,7 @@
 //! The name and the targets of every row, as `--help` shows them. The rows of `strata-bench size` print theirs with their figures.
 
 use super::{
-    archive::{tiering, worst_day},
+    archive::{slabs, tiering, worst_day},
     commands::{collections, consumers, families, keyrange, queue, rivals, wear},
     lab::{self, many_clusters, old_archive, plain_port, scale_out},
     node::{crowd, scrub, traces, write_path},
@@ -67,6 +67,15 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
     (tiering::READS, &["at most 1.1x the latency of a ranged GET at p50, 1.5x at p99"]),
     (tiering::FREEZING, &["p99 of hot GETs at most 1.15x that afterwards"]),
     (tiering::OUTAGE, &["hot commands work, cold reads fail within 5 s"]),
+    (slabs::BEYOND_DISK, &["no refusal, a bucket under 20 GB, at least 0.5x the rate without tiering"]),
+    (
+        slabs::MAPPINGS,
+        &[
+            "at most 4 bytes a row on disk; copies transfer under 10% of the data; p99 of hot GETs at most 1.2x",
+            "a cold read takes one request and at most 1.2x its time; under one for 10,000 absent keys; 3 round trips for 32 overwrites",
+        ],
+    ),
+    (slabs::STREAMS, &["at most 3% stays local; two requests for 100 old entries, none for an append"]),
     ("restore", &["at least 0.8x the rate of plain parallel GETs"]),
     (
         worst_day::NAME,
@@ -107,7 +116,7 @@ pub fn help() -> String {
     format!(
         "Rows and their targets:\n{rows}\n\
          These run on the lab for up to an hour: {on_lab}.\n\
-         They, `crowd`, `worst_day` and `rivals*` run only where they are named. The rows of `size` print their targets.\n\n\
+         They, `crowd`, `worst_day`, `slabs_*` and `rivals*` run only where they are named. The rows of `size` print their targets.\n\n\
          Targets that `cargo test --workspace --test` measures:\n{tests}"
     )
 }

@@ -179,6 +179,7 @@ fn open_archive() -> ArchiveReport {
         obstacles: None,
         removed: 0,
         backups: Vec::new(),
+        cold_requests: None,
         problem: None,
     }
 }
