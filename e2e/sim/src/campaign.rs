@@ -54,7 +54,7 @@ struct Tally {
 pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Result<bool, Failure> {
     silence_panics();
     checker::prepare()?;
-    let Seeds { first, count, by_operators, .. } = seeds;
+    let Seeds { first, count, by_operators, only_slabs, .. } = seeds;
     let operators = if by_operators { " OPERATORS=1" } else { "" };
     say(format!("sim: SEED_BASE={first} SEEDS={count}{operators}"));
     let (tally, pace, begun) = (Mutex::new(Tally::default()), Pace::new(seeds), Instant::now());
@@ -62,6 +62,9 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Resu
     pace.over(|seed| {
         let story = Story::of(seed);
         let run = if by_operators { story.by_operators(seed, None) } else { story.run(seed, None) };
+        if only_slabs && run.options.slabs.is_none() {
+            return true;
+        }
         let outcome = judge_seed(seed, &run, folder.path());
         if let (Ok(played), true) = (&outcome, shows_traces) {
             say(format!("trace {seed} {:016x}", played.trace));
@@ -97,6 +100,13 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Resu
     say(format!("sim: SEED_BASE={first} SEEDS={count}{operators}"));
     say_streams(&tally.counts);
     say_damage(&tally.counts);
+    let slab_reads = || tally.counts.iter().map(|counts| counts.slab_reads);
+    say(format!(
+        "sim: played={} with_slab_reads={} slab_reads={}",
+        tally.counts.len(),
+        slab_reads().filter(|reads| *reads > 0).count(),
+        slab_reads().sum::<u64>()
+    ));
     say(format!(
         "sim: seeds={done} violations={} seeds_per_hour={rate:.0} ops_median={} faults_median={} leader_changes_median={} restores={} copied_tablets={} splits={} recoveries={}",
         tally.violations,

@@ -26,6 +26,8 @@ pub struct Seeds {
     pub threads: usize,
     /// Whether operators look after the cluster in all of them, and not only where the seed says so.
     pub by_operators: bool,
+    /// Whether those in which no rows move are skipped.
+    pub only_slabs: bool,
 }
 
 /// How far a run over seeds is.
@@ -114,7 +116,8 @@ impl Pace {
         let place = self.place();
         let done = place.playing.first().copied().unwrap_or(place.begun);
         let operators = if self.seeds.by_operators { " OPERATORS=1" } else { "" };
-        format!("make sim SEED_BASE={} SEEDS={}{operators}", self.seeds.first.wrapping_add(done), self.seeds.count - done)
+        let slabs = if self.seeds.only_slabs { " SLABS=1" } else { "" };
+        format!("make sim SEED_BASE={} SEEDS={}{operators}{slabs}", self.seeds.first.wrapping_add(done), self.seeds.count - done)
     }
 }
 
@@ -124,7 +127,7 @@ mod tests {
 
     #[test]
     fn what_was_interrupted_goes_on_where_a_seed_was_not_played_to_its_end() {
-        let pace = Pace::new(Seeds { first: 100, count: 10, threads: 2, by_operators: false });
+        let pace = Pace::new(Seeds { first: 100, count: 10, threads: 2, by_operators: false, only_slabs: false });
         assert_eq!(pace.rest(), "make sim SEED_BASE=100 SEEDS=10");
         assert_eq!((pace.begin(), pace.begin(), pace.begin()), (Some(0), Some(1), Some(2)));
         pace.place().playing.remove(&0);
@@ -134,7 +137,8 @@ mod tests {
 
     #[test]
     fn each_seed_is_played_once() -> Result<(), Failure> {
-        let (pace, played) = (Pace::new(Seeds { first: u64::MAX, count: 50, threads: 2, by_operators: false }), Mutex::new(Vec::new()));
+        let (pace, played) =
+            (Pace::new(Seeds { first: u64::MAX, count: 50, threads: 2, by_operators: false, only_slabs: false }), Mutex::new(Vec::new()));
         pace.over(|seed| {
             played.lock().unwrap_or_else(PoisonError::into_inner).push(seed);
             true

@@ -107,7 +107,9 @@ pub(super) fn read_bucket(
         cx.counts.cold_reads += 1;
         cx.counts.slab_reads += u64::from(wanted.is_slab());
         read = read.with_frame(wanted.stub, Arc::new(frame.clone()));
-        if let Some(value) = ReadValue::admit(&Account::default(), &Arc::default(), Arc::new((wanted, frame))) {
+        // A range of elements comes home at its second fetch, which some of them are taken to be.
+        let is_noted = !wanted.is_range() || (wanted.has_elements() && wanted.stub.crc32.is_multiple_of(4));
+        if is_noted && let Some(value) = ReadValue::admit(&Account::default(), &Arc::default(), Arc::new((wanted, frame))) {
             cluster.nodes[node].arrive(cx, Event::FrozenRead { shard, value });
         }
     }

@@ -301,7 +301,7 @@ fn send_commands(cx: &mut Context, cluster: &Cluster, node: usize, tokens: &[Tok
 
 /// Whether a full or damaged disk refused it, an archive that has gone on elsewhere, or its own size: then it was not done, and its client asks for something else.
 fn is_refusal(cluster: &Cluster, reply: &Reply) -> bool {
-    matches!(reply, Reply::Error(error) if ["OOM ", "DAMAGED "].iter().any(|code| error.text().starts_with(code)) || (cluster.are_volumes_old && error.text().starts_with("MISCONF ")) || *error == ErrorReply::TOO_MUCH_AT_ONCE)
+    matches!(reply, Reply::Error(error) if ["OOM ", "DAMAGED ", "COLDUNAVAILABLE "].iter().any(|code| error.text().starts_with(code)) || (cluster.are_volumes_old && error.text().starts_with("MISCONF ")) || *error == ErrorReply::TOO_MUCH_AT_ONCE)
 }
 
 /// A reply, as the checker reads it.
