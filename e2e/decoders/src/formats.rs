@@ -38,6 +38,7 @@ pub const FORMATS: &[Format] = &[
     format("keys of the three families", Disk, &["storage-node/kv/testdata/format/v2/keys.txt"], "keys"),
     format("libraries of functions", Disk, &["storage-node/kv/testdata/format/v2/libraries.txt"], "libraries"),
     format("frozen values, and their segments", Bucket, &["storage-node/kv/testdata/format/v2/tiering.txt"], "frozen_values"),
+    format("slabs, and their summaries", Bucket, &["storage-node/kv/testdata/format/v2/slabs.txt"], "slabs"),
     format("entries of commands", Disk, &["storage-node/kv/testdata/format/v2/entries.txt"], "log_entries"),
     format("agreements as entries", Disk, &["storage-node/testdata/format/v1/binary.txt"], "log_entries"),
     format("agreed documents of a tablet", Disk, &["storage-node/testdata/format/v1/binary.txt"], "agreed_documents"),

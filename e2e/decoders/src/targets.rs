@@ -36,6 +36,7 @@ pub static TARGETS: &[Target] = &[
     log::RECORDS,
     log::KEYS,
     log::FROZEN_VALUES,
+    log::SLABS,
     log::LOG_ENTRIES,
     log::STORED_ENTRIES,
     log::HARD_STATES,

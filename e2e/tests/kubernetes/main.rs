@@ -34,6 +34,7 @@ mod splits;
 mod standby;
 mod tables;
 mod tenants;
+mod tiering;
 mod upgrade;
 mod volumes;
 mod world;
@@ -89,6 +90,7 @@ const STORIES: &[&str] = &[
     "a_second_cluster_goes_back_before_a_flushall",
     "a_cluster_begins_from_rows_that_a_job_loaded",
     "a_table_is_replaced_under_load_and_restored",
+    "small_keys_move_to_the_bucket_and_the_status_counts_them",
     "shards_split_under_load_and_are_backed_up",
     "two_of_three_disks_are_lost_and_the_third_recovers",
     "machines_are_deleted_and_replaced_in_turn",
@@ -156,6 +158,9 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "a_schedule_makes_a_backup_and_deletes_an_old_one" => schedules::a_schedule_makes_a_backup_and_deletes_an_old_one(world).await,
         "a_rehearsal_passes_and_then_names_a_damaged_object" => schedules::a_rehearsal_passes_and_then_names_a_damaged_object(world).await,
         "a_table_is_replaced_under_load_and_restored" => tables::a_table_is_replaced_under_load_and_restored(world).await,
+        "small_keys_move_to_the_bucket_and_the_status_counts_them" => {
+            tiering::small_keys_move_to_the_bucket_and_the_status_counts_them(world).await
+        }
         "shards_split_under_load_and_are_backed_up" => splits::shards_split_under_load_and_are_backed_up(world).await,
         "two_of_three_disks_are_lost_and_the_third_recovers" => recovery::two_of_three_disks_are_lost_and_the_third_recovers(world).await,
         "a_standby_follows_from_afar_and_takes_over" => standby::a_standby_follows_from_afar_and_takes_over(world).await,

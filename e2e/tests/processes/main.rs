@@ -13,6 +13,7 @@ mod certificates;
 mod changes;
 mod checkpoint;
 mod clients;
+mod cold_rows;
 mod copies;
 mod crashes;
 mod damaged_folders;

@@ -68,6 +68,7 @@ pub(super) fn catalog() -> Catalog {
         recoveries: Vec::new(),
         streams: [(String::new(), strata_base::StreamRole::Standby)].into(),
         durability: Default::default(),
+        tiered_rows: Default::default(),
     }
 }
 
@@ -214,7 +215,7 @@ fn shard_report() -> ShardReport {
         checkpointing: Some(Checkpointing { done_bytes: 1, total_bytes: 2, problem: Some(problem()) }),
         comparison: Some(comparison(ComparisonState::Done { records: 14, digest: "a7".repeat(32) })),
         stopped: None,
-        frozen: Some(Frozen { keys: 3, bytes: 9_000, dead_bytes: 70, elsewhere_bytes: 9, age_millis: 60_000 }),
+        frozen: Some(Frozen { keys: 3, rows: 0, bytes: 9_000, dead_bytes: 70, elsewhere_bytes: 9, age_millis: 60_000 }),
         needs_source: None,
         half_bytes: None,
         stream: Some(Default::default()),
@@ -240,6 +241,7 @@ fn report() -> Report {
         floor_millis: 1_700_000_000_000,
         obstacles: None,
         removed: 5,
+        cold_requests: None,
         problem: Some(problem()),
     };
     Report {

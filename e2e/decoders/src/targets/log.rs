@@ -16,6 +16,7 @@ use strata_kv::{
         cold::{Frame, Segment},
         entry::Entry,
         record::{self, Body, Chunks, Collection, Due, Elements, Head, Kind, Packed, Prefix, Record, Stub},
+        slab::{self, Summary},
     },
     protocol::slot,
 };
@@ -55,6 +56,14 @@ pub(super) const FROZEN_VALUES: Target = Target {
     sources: &["storage-node/kv/src/format/cold.rs"],
     play: frozen_values,
     samples: frozen_samples,
+};
+
+pub(super) const SLABS: Target = Target {
+    name: "slabs",
+    from: "a tablet's files, and segments in a bucket",
+    sources: &["storage-node/kv/src/format/slab.rs"],
+    play: slabs,
+    samples: slab_samples,
 };
 
 pub(super) const LOG_ENTRIES: Target = Target {
@@ -145,6 +154,29 @@ fn frozen_samples() -> Vec<(&'static str, Vec<u8>)> {
     let part = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
     let frame = [&[1][..], &part(b"key"), &part(b"\x01name"), &part(b"Ada"), &part(b"\x02name"), &part(b"")].concat();
     vec![("segment", segment.encode().to_vec()), ("frame", frame)]
+}
+
+/// A slab is compressed, so its memory is bounded by a constant and not by its length.
+fn slabs(bytes: &[u8]) -> Verdict {
+    let rows = slab::decode(bytes);
+    if let Some(rows) = &rows {
+        assert!(rows.iter().all(|(key, value)| rows.get(key) == Some(value)), "every row of a slab is found");
+    }
+    let key = slab::index_key(Family::Meta, b"\0\0\x07last");
+    match exact(bytes, |bytes| Summary::decode(&key, &bytes).ok().flatten(), Summary::encode) {
+        Verdict::Refused if rows.is_some() => Verdict::Taken,
+        verdict => verdict,
+    }
+}
+
+fn slab_samples() -> Vec<(&'static str, Vec<u8>)> {
+    let part = |bytes: &[u8]| [&(bytes.len() as u32).to_be_bytes(), bytes].concat();
+    let rows = [part(b"\0\0\x07first"), part(b"Ada"), part(b"\0\0\x07last"), part(b"")].concat();
+    // A Zstandard frame of one raw block (RFC 8878).
+    let [low, high] = ((rows.len() as u16) << 3 | 1).to_le_bytes();
+    let slab = [&[2, 0, 0, 0, 0, rows.len() as u8][..], &[0x28, 0xb5, 0x2f, 0xfd, 0x20, rows.len() as u8, low, high, 0], &rows].concat();
+    let summary = [&[1][..], &[7; 20], &[24], &part(b"\0\0\x07first"), &[1, 2, 3, 0, 0, 0]].concat();
+    vec![("slab", slab), ("summary", summary)]
 }
 
 fn log_entries(bytes: &[u8]) -> Verdict {
