@@ -24,6 +24,9 @@
 //!
 //! Known gaps are listed in `docs/src/reference/limits.md`.
 
+// Each caller of a future has copies of it in its frame, and a pass is deep enough to overflow a thread's stack with them.
+#![warn(clippy::large_futures)]
+
 pub mod access;
 pub mod act;
 pub mod bucket;

@@ -41,7 +41,7 @@ const LACKS_COLD_VALUES: &str = "LacksColdValues";
 
 /// One pass over one KVBackup.
 pub async fn reconcile(object: Arc<KVBackup>, context: Arc<Context>) -> Result<Action, Error> {
-    within_deadline(&*object, &context, pass(&object.name_any(), &context)).await
+    within_deadline(&*object, &context, Box::pin(pass(&object.name_any(), &context))).await
 }
 
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
@@ -69,7 +69,7 @@ async fn pass(name: &str, context: &Context) -> Result<Action, Error> {
 }
 
 async fn look(context: &Context, reader: Reader<'_>, backup: &KVBackup) -> Result<(Option<Seen>, Decision), Error> {
-    let seen = observe::observe(context, reader, &backup.spec.cluster_ref.name).await?;
+    let seen = Box::pin(observe::observe(context, reader, &backup.spec.cluster_ref.name)).await?;
     let decision = decide(Timestamp::now(), backup, seen.as_ref().map(|seen| &seen.observation));
     Ok((seen, decision))
 }

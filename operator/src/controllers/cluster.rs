@@ -28,7 +28,7 @@ use tracing::Instrument;
 pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result<Action, Error> {
     let (name, context) = (cluster.name_any(), &*context);
     let (started, mut is_written) = (Timestamp::now(), false);
-    let ended = within_deadline(&*cluster, context, pass(context, &cluster, &mut is_written)).await;
+    let ended = within_deadline(&*cluster, context, Box::pin(pass(context, &cluster, &mut is_written))).await;
     if !is_written && let Err(error) = tell_unobserved(context, &name, started, ended.as_ref().err()).await {
         tracing::warn!(%error, "cannot update status");
     }
@@ -47,7 +47,7 @@ async fn pass(context: &Context, cluster: &KVCluster, is_written: &mut bool) -> 
         }
     }
     // A finalizer may keep a deleted cluster, whose `Ready` must expire too.
-    let Some((seen, decision)) = within(OBSERVE_DEADLINE, decide_live(context, &name)).await?? else {
+    let Some((seen, decision)) = within(OBSERVE_DEADLINE, Box::pin(decide_live(context, &name))).await?? else {
         return Ok(Action::requeue(CLUSTER_RETRY_LAST));
     };
     if !decide::is_routine(&seen.observation, &decision) {
@@ -59,7 +59,7 @@ async fn pass(context: &Context, cluster: &KVCluster, is_written: &mut bool) -> 
 /// The decision from the watch caches, if it is routine.
 async fn decide_cached(context: &Context, name: &str) -> Result<Option<(Seen, Decision)>, Error> {
     let span = spans::current();
-    let observed = observe::observe(context, context.sources.cached(), name).instrument(child_span!(&span, "observe")).await?;
+    let observed = Box::pin(observe::observe(context, context.sources.cached(), name)).instrument(child_span!(&span, "observe")).await?;
     let Some(seen) = observed.filter(|seen| decide::question(&seen.observation).is_none()) else { return Ok(None) };
     let decision = child_span!(&span, "decide").in_scope(|| decide::decide(&seen.observation));
     Ok(decide::is_routine(&seen.observation, &decision).then_some((seen, decision)))
@@ -69,7 +69,7 @@ async fn decide_cached(context: &Context, name: &str) -> Result<Option<(Seen, De
 async fn decide_live(context: &Context, name: &str) -> Result<Option<(Seen, Decision)>, Error> {
     let (span, reader) = (spans::current(), context.sources.live());
     let observing = async {
-        let Some(mut seen) = observe::observe(context, reader, name).await? else { return Ok(None) };
+        let Some(mut seen) = Box::pin(observe::observe(context, reader, name)).await? else { return Ok(None) };
         let unclaimed = decide::unclaimed(&seen.observation);
         observe::owners(reader, &mut seen, unclaimed).await?;
         observe::ask(context, &mut seen, decide::question).await?;
@@ -118,7 +118,7 @@ async fn tell_unobserved(context: &Context, name: &str, started: Timestamp, erro
         let seen = Observation::of(cluster, Timestamp::now());
         act::write_status(context, &seen.cluster, &decide::unobserved(&seen, started, rejected)).await
     };
-    within(CLUSTER_RETRY_LAST, tell).await?
+    within(CLUSTER_RETRY_LAST, Box::pin(tell)).await?
 }
 
 async fn within<T>(deadline: Duration, work: impl Future<Output = T>) -> Result<T, Error> {

@@ -36,7 +36,7 @@ const AFTERWARDS: Duration = Duration::from_secs(60);
 
 /// One pass over one KVRestore.
 pub async fn reconcile(object: Arc<KVRestore>, context: Arc<Context>) -> Result<Action, Error> {
-    within_deadline(&*object, &context, pass(&object.name_any(), &context)).await
+    within_deadline(&*object, &context, Box::pin(pass(&object.name_any(), &context))).await
 }
 
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {

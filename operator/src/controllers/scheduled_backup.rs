@@ -30,7 +30,7 @@ use strata_crds::{
 
 /// One pass over one KVScheduledBackup.
 pub async fn reconcile(object: Arc<KVScheduledBackup>, context: Arc<Context>) -> Result<Action, Error> {
-    within_deadline(&*object, &context, pass(&object.name_any(), &context)).await
+    within_deadline(&*object, &context, Box::pin(pass(&object.name_any(), &context))).await
 }
 
 async fn pass(name: &str, context: &Context) -> Result<Action, Error> {

@@ -83,7 +83,7 @@ impl Kube {
     pub async fn autopsy(&self) -> String {
         let mut text = String::new();
         for arguments in [
-            &["get", "kvc,pods,pvc", "--output", "wide"][..],
+            &["get", "kvc,pods,pvc", "--all-namespaces", "--output", "wide"][..],
             &["get", "kvc", "--output", "jsonpath={range .items[*]}{.metadata.name}: {.status}{'\\n'}{end}"],
             &["get", "events", "--field-selector", "type=Warning", "--sort-by", ".lastTimestamp"],
             &["logs", "deployment/strata", "--tail", "8"],

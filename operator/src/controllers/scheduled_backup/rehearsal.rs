@@ -91,7 +91,7 @@ pub(super) fn annotate(schedule: &KVScheduledBackup, backups: &[KVBackup], run: 
 /// Reads the Job of the pending backup, or creates it. A Job that waits for its pod is replaced if its settings have changed.
 pub(super) async fn advance(context: &Context, now: Timestamp, schedule: &KVScheduledBackup, backups: &[KVBackup]) -> Progress {
     let Some(backup) = pending(schedule, backups).filter(|backup| summary(backup).is_some()) else { return Progress::Idle };
-    read_or_create(context, now, schedule, backup).await.unwrap_or_else(|error| match error.rejection() {
+    Box::pin(read_or_create(context, now, schedule, backup)).await.unwrap_or_else(|error| match error.rejection() {
         Some(words) => Progress::Blocked(ErrorClass::ObjectRejected, shortened(&format!("cannot run the Job: {words}"))),
         None => Progress::Blocked(ErrorClass::Unreachable, shortened(&error.to_string())),
     })
