@@ -446,8 +446,11 @@ pub const FREEZE_BYTES_PER_SECOND_MIN: u64 = 512 << 10;
 /// Minimum pace while the disk is nearly full, in bytes a second.
 pub const FREEZE_URGENT_BYTES_PER_SECOND: u64 = 100 << 20;
 
-/// Shortest time in which the pace lets a node move all that it leads, in milliseconds. It applies while the disk is nearly full.
-pub const FREEZE_PASS_MILLIS_MIN: u64 = 3_600_000;
+/// Time in which the pace lets a node move all that it leads while its disk is nearly full, in milliseconds.
+pub const FREEZE_URGENT_PASS_MILLIS: u64 = 3_600_000;
+
+/// Shortest such time otherwise, in milliseconds.
+pub const FREEZE_PASS_MILLIS_MIN: u64 = 600_000;
 
 /// Longest such time, in milliseconds.
 pub const FREEZE_PASS_MILLIS_MAX: u64 = 24 * 3_600_000;

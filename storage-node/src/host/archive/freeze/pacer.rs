@@ -18,15 +18,17 @@ pub(super) struct Demand {
 
 impl Demand {
     pub(super) fn bytes_per_second(&self) -> u64 {
-        let (deadline_ms, rate_min) = match self.policy {
-            Policy { cold_after_ms: Some(_), is_nearly_full: true } => {
-                (limits::FREEZE_PASS_MILLIS_MIN, limits::FREEZE_URGENT_BYTES_PER_SECOND)
-            }
+        let within = |millis: u64| self.workload_bytes / (millis / 1_000);
+        let urgent = within(limits::FREEZE_URGENT_PASS_MILLIS).max(limits::FREEZE_URGENT_BYTES_PER_SECOND);
+        let rate = match self.policy {
+            Policy { cold_after_ms: Some(_), is_nearly_full: true } => urgent,
             // A shard holds at least the writes of `cold_after_ms`, so walks that take no longer than that keep up with them.
-            Policy { cold_after_ms, .. } => (cold_after_ms.unwrap_or(u64::MAX), limits::FREEZE_BYTES_PER_SECOND_MIN),
+            Policy { cold_after_ms, .. } => {
+                let deadline_ms = cold_after_ms.unwrap_or(u64::MAX).clamp(limits::FREEZE_PASS_MILLIS_MIN, limits::FREEZE_PASS_MILLIS_MAX);
+                within(deadline_ms).clamp(limits::FREEZE_BYTES_PER_SECOND_MIN, urgent)
+            }
         };
-        let seconds = deadline_ms.clamp(limits::FREEZE_PASS_MILLIS_MIN, limits::FREEZE_PASS_MILLIS_MAX) / 1_000;
-        (self.workload_bytes / seconds).max(rate_min).max(self.copy_bytes_per_second.unwrap_or(0))
+        rate.max(self.copy_bytes_per_second.unwrap_or(0))
     }
 }
 
@@ -85,6 +87,7 @@ mod tests {
         const TEN_TB: u64 = 10_000_000_000_000;
         assert_eq!([hours(TEN_TB, 168, false), hours(TEN_TB, 6, false), hours(TEN_TB, 168, true)], [24, 6, 1]);
         assert_eq!(hours(3_600 * MIB, 168, false), 2, "a small node does not take a day");
+        assert_eq!([hours(3_600 * MIB, 0, false), hours(TEN_TB, 0, false)], [0, 1], "no pace exceeds that of a full disk");
     }
 
     #[test]
