@@ -2,20 +2,24 @@
 
 use super::{
     merge::{Run, Source},
-    pieces::family_of,
+    pieces::{bytes_of, family_of},
     with_segment,
 };
 use crate::{
-    Failure, Family, Read, View,
+    Failure, Family, Read, ReadError, View,
     format::{
         cold::{Frame, Segment, WantedRows, minute_of},
         record::{Prefix, Record, Stub},
-        slab::Summary,
+        slab::{self, Row, Summary},
     },
     view::index,
 };
 use bytes::Bytes;
+use std::ops::ControlFlow;
 use strata_base::planted::{Mistake, planted};
+
+/// A scan passes about so many rows in the time of one lookup.
+const SCANNED_PER_MOVED: usize = 8;
 
 /// Puts the slabs of runs in place, which lie in a segment. Returns how many runs that were.
 pub fn move_out(view: &mut View<'_>, number: u32, segment: &Segment, runs: &[Run]) -> Result<usize, Failure> {
@@ -26,13 +30,17 @@ pub fn move_out(view: &mut View<'_>, number: u32, segment: &Segment, runs: &[Run
 fn move_run(view: &mut View<'_>, number: u32, run: &Run) -> Result<bool, Failure> {
     let family = family_of(&run.owner);
     let Some(mut old) = old_summaries(view, run)? else { return Ok(false) };
-    let mut new = Vec::new();
+    let (mut new, unchanged) = (Vec::new(), unchanged_rows(&view.layered(), family, &run.local)?);
     for (summary, sources) in &run.new {
         let mut summary = summary.clone();
         summary.stub.segment = number;
         for (nth, source) in sources.iter().enumerate() {
             let is_taken = match *source {
-                Source::Local(place) => take_local(view, family, &run.local[place as usize])?,
+                Source::Local(place) if unchanged[place as usize] => {
+                    view.move_row(family, run.local[place as usize].0.clone(), None)?;
+                    true
+                }
+                Source::Local(_) => false,
                 Source::Slab(place, nth) => take_from_slab(&mut old, run.old[usize::from(place)].0, nth.into()),
             };
             if !is_taken {
@@ -66,12 +74,24 @@ fn old_summaries(view: &mut View<'_>, run: &Run) -> Result<Option<Vec<Summary>>,
     Ok((!view.is_foreign(key) && found.iter().all(is_known)).then_some(found))
 }
 
-fn take_local(view: &mut View<'_>, family: Family, (key, value): &(Bytes, Bytes)) -> Result<bool, Failure> {
-    let is_unchanged = view.layered().get(family, key)?.is_some_and(|now| now == value || planted(Mistake::MovedOverWrite));
-    if is_unchanged {
-        view.move_row(family, key.clone(), None)?;
+/// For each of some rows, which are in order, whether it is still as it was read. One scan passes records, as far as few others lie in between.
+/// Elements are looked up one by one, since a neighbour may be huge.
+fn unchanged_rows(local: &dyn Read, family: Family, rows: &[Row]) -> Result<Vec<bool>, ReadError> {
+    let (Some((first, _)), Some((last, _))) = (rows.first(), rows.last()) else { return Ok(Vec::new()) };
+    let is_same = |now: &[u8], value: &[u8]| now == value || planted(Mistake::MovedOverWrite);
+    let (mut unchanged, mut bytes_left) = (Vec::new(), SCANNED_PER_MOVED * bytes_of(rows));
+    let end = if family == Family::Meta { slab::after(last) } else { first.clone() };
+    local.scan(family, first, &end, &mut |key, now| {
+        while let Some((moved, value)) = rows.get(unchanged.len()).filter(|(moved, _)| **moved <= *key) {
+            unchanged.push(moved == key && is_same(now, value));
+        }
+        bytes_left = bytes_left.saturating_sub(slab::row_bytes(key, now));
+        if bytes_left > 0 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    for (key, value) in &rows[unchanged.len()..] {
+        unchanged.push(local.get(family, key)?.is_some_and(|now| is_same(&now, value)));
     }
-    Ok(is_unchanged)
+    Ok(unchanged)
 }
 
 fn take_from_slab(old: &mut [Summary], stub: Stub, nth: usize) -> bool {
