@@ -26,7 +26,7 @@ mod read_set;
 mod rocks;
 
 pub use attachment::{Attachment, Supply};
-pub use cached::{CachedTablet, RecordCache};
+pub use cached::{CachedTablet, Listed, RecordCache};
 pub use damage::DamageMark;
 pub use digest::TabletDigest;
 pub use manifest::FileChecksums;

@@ -11,7 +11,7 @@
 //! - A reader validates each read before it returns it, as in TL2 (Dice, Shalev and Shavit, 2006). So a command never sees half a batch.
 //! - A row is admitted only if its stripe has no later mark. That is checked under the table's lock, which the writer takes after marking.
 //! - A range delete gives its family a new *space* in the table, and a new tablet has new spaces. Rows of old spaces wait for eviction.
-//! - Scans are validated, but not cached. Snapshots, checkpoints and the tablet's own `get` bypass the cache.
+//! - Scans are validated, but not cached, except for the writer's scans of a listing. Snapshots, checkpoints and the tablet's own `get` bypass the cache.
 
 use super::{
     Access, Attachment, DamageMark, Reach, RewritesDeferred, Supply, Tablet, TabletChange, TabletFamily, TabletMoment, TabletRead,
@@ -34,10 +34,12 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 
+mod listing;
 mod reader;
 mod table;
 mod versions;
 
+pub use listing::Listed;
 use reader::{Latest, Validated};
 pub use table::RecordCache;
 use table::RowKey;
@@ -52,6 +54,9 @@ pub struct CachedTablet {
     cache: Arc<RecordCache>,
     /// The spaces of the meta and the data family. The other families are not cached.
     spaces: [AtomicU64; 2],
+    /// Which keys have listings, and the space of those.
+    listed: Option<Listed>,
+    listings: AtomicU64,
     versions: Versions,
     /// Batches are numbered, so they are written one at a time.
     writer: Mutex<()>,
@@ -66,6 +71,8 @@ impl CachedTablet {
         let space = |family: u64| if planted(Mistake::CacheKeptAcrossSnapshot) { shard.0 ^ family } else { cache.new_space() };
         CachedTablet {
             spaces: [0, 1].map(space).map(AtomicU64::new),
+            listed: None,
+            listings: AtomicU64::new(cache.new_space()),
             tablet,
             cache,
             versions: Versions::new(prefix_bytes),
@@ -73,6 +80,11 @@ impl CachedTablet {
             #[cfg(test)]
             scheduler: None,
         }
+    }
+
+    /// Has the writer's scans among some keys served by listings.
+    pub fn with_listings(self, listed: Listed) -> CachedTablet {
+        CachedTablet { listed: Some(listed), ..self }
     }
 
     /// The name of a row in the cache; none in a family that is not cached.
@@ -92,11 +104,17 @@ impl CachedTablet {
         if let Some(key) = self.row_key(*family, key) {
             self.cache.update(key, value);
         }
+        if *family == TabletFamily::Data {
+            self.follow_listed(key, value.is_some());
+        }
     }
 
     fn forget(&self, family: TabletFamily) {
         if let Some(space) = self.spaces.get(family as usize) {
             space.store(self.cache.new_space(), Release);
+        }
+        if family == TabletFamily::Data {
+            self.listings.store(self.cache.new_space(), Release);
         }
     }
 

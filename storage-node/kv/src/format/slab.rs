@@ -49,6 +49,9 @@ pub const INDEX_BEGIN: &[u8] = &[0x40];
 /// See [`INDEX_BEGIN`].
 pub const INDEX_END: &[u8] = &[0x42];
 
+/// The summaries of the records of one slot have keys with the same first bytes, so many.
+pub const SLOT_INDEX_BYTES: usize = 1 + record::SLOT_BYTES;
+
 /// The key of the shard's marker.
 pub const SHARD_MARKER: &[u8] = &[0xff, 0, 4, 0, 0, 0, 0];
 

@@ -17,8 +17,12 @@ use crate::{
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
 use strata_base::{ArchiveEpoch, ShardId, StoreId, TableId};
-use strata_engine::tablet::{CachedTablet, Tablet};
-use strata_kv::{format::record::Prefix, protocol::publication::Publication, view::notifications::Notifications};
+use strata_engine::tablet::{CachedTablet, Listed, Tablet};
+use strata_kv::{
+    format::{record::Prefix, slab},
+    protocol::publication::Publication,
+    view::notifications::Notifications,
+};
 use strata_node_api::TableState;
 use strata_raft_group::Settings;
 
@@ -103,7 +107,9 @@ impl<T> LoopContext<'_, T> {
 
     /// Puts a tablet behind the record cache, as it becomes a replica's. From then on only that replica writes to it.
     pub(super) fn cached(&self, shard: ShardId, tablet: Arc<dyn Tablet>) -> Arc<dyn Tablet> {
-        Arc::new(CachedTablet::new(shard, tablet, self.node.common.record_cache.clone(), Prefix::BYTES))
+        // Each write of a new key searches the summaries of its slot.
+        let summaries = Listed { tag: slab::INDEX_BEGIN[0], prefix_bytes: slab::SLOT_INDEX_BYTES };
+        Arc::new(CachedTablet::new(shard, tablet, self.node.common.record_cache.clone(), Prefix::BYTES).with_listings(summaries))
     }
 
     pub(super) fn log_reader(&self, shard: ShardId) -> LogReader {

@@ -104,7 +104,8 @@ impl TabletRead for Latest<'_> {
     }
 
     fn scan(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
-        self.0.tablet.in_memory().scan(family, from, to, visit)
+        let listed = if family == TabletFamily::Data { self.0.scan_listed(self, (from, to), visit) } else { None };
+        listed.unwrap_or_else(|| self.0.tablet.in_memory().scan(family, from, to, visit))
     }
 
     fn scan_back(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {

@@ -133,3 +133,49 @@ fn a_row_that_outgrows_its_limit_or_the_budget_leaves_the_cache() {
         assert_eq!(cached.row_key(Meta, b"k").and_then(|key| cached.cache.get(key)), None);
     }
 }
+
+fn listed(budget_bytes: u64) -> CachedTablet {
+    filled(budget_bytes).with_listings(Listed { tag: b'x', prefix_bytes: 2 })
+}
+
+#[test]
+fn a_listed_range_is_scanned_without_the_tablet() {
+    let (cached, queries) = (listed(1 << 20), [Scan(Data, "xa2", "xb")]);
+    cached.write(vec![put(Data, "xa1", "1"), put(Data, "xa3", "3"), put(Data, "xb", "other")]).expect("memory takes it");
+    assert_eq!(answers(&queries, &*cached.in_memory()), "[3];");
+    cached.tablet.write(vec![put(Data, "xa2", "behind")]).expect("memory takes it");
+    cached.write(vec![put(Data, "xa4", "4")]).expect("memory takes it");
+    assert_eq!(answers(&queries, &*cached.in_memory()), "[3][4];");
+}
+
+#[test]
+fn listed_scans_see_what_the_tablet_holds_while_listings_grow_and_shrink() {
+    let mut rng = fastrand::Rng::with_seed(1);
+    let key = |rng: &mut fastrand::Rng| {
+        let (prefix, length) = (["x", "xa", "xa", "xb", "y"][rng.usize(..5)], [0, 1, 1, 1, 1, 200, 200, 300][rng.usize(..8)]);
+        Bytes::from(prefix.to_owned() + &rng.char('a'..='h').to_string().repeat(length))
+    };
+    let rows = |reader: &dyn TabletRead, from: &[u8], to: &[u8], count: usize| {
+        let mut rows = Vec::new();
+        let mut visit = |key: &[u8], value: &[u8]| {
+            rows.push((key.to_vec(), value.to_vec()));
+            if rows.len() < count { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        };
+        reader.scan(Data, from, to, &mut visit).map(|()| rows)
+    };
+    for round in 0..300 {
+        let cached = listed([1 << 20, 3_000][round % 2]);
+        for step in 0..100 {
+            let mut range = [key(&mut rng), key(&mut rng)];
+            range.sort();
+            let ([from, to], count) = (range, rng.usize(1..6));
+            assert_eq!(rows(&*cached.in_memory(), &from, &to, count), rows(&*cached.snapshot(), &from, &to, count), "{round}, {step}");
+            let change = match rng.u8(..20) {
+                0 => TabletChange::DeleteRange(Data, from, to),
+                1..10 => TabletChange::Delete(Data, key(&mut rng)),
+                _ => TabletChange::Put(Data, key(&mut rng), step.to_string().into()),
+            };
+            cached.write(vec![change]).expect("memory takes it");
+        }
+    }
+}
