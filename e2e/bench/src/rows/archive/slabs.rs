@@ -36,6 +36,9 @@ const PATH: &str = "bench/slabs";
 /// The length of a mapping's value, in bytes. Its key has 16.
 const VALUE_BYTES: usize = 24;
 
+/// The cache of a node. Its quarter for single rows holds the summaries of 100 million rows.
+const CACHE_BYTES: u64 = 3 << 30;
+
 /// How long the bucket takes to answer.
 const DELAY: Duration = Duration::from_millis(30);
 
@@ -91,7 +94,14 @@ impl Tiered {
         let archive =
             Some(ArchiveSettings { endpoint, credentials, cold_after_seconds, local_log_bound_bytes, ..ArchiveSettings::below(PATH) });
         let (log_bytes, disk_reserve_bytes) = (product_settings().log_bytes.min(volume_bytes / 8), volume_bytes / 20);
-        let settings = Settings { archive, log_bytes, disk_reserve_bytes, ..product_settings() };
+        let settings = Settings {
+            archive,
+            log_bytes,
+            disk_reserve_bytes,
+            block_cache_bytes: CACHE_BYTES,
+            write_buffer_bytes: CACHE_BYTES / 8,
+            ..product_settings()
+        };
         Ok(Tiered { cluster: ProcessCluster::start(79, Options { settings, ..options }).await?, proxy, store })
     }
 

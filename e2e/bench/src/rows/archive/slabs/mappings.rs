@@ -25,11 +25,16 @@ use strata_e2e::{
 /// The first keys, which are read all the time.
 const HOT: u32 = 2_000;
 
+/// After this time a row is cold.
+const IDLE: Duration = Duration::from_secs(125);
+
 pub(super) async fn measure(ground: &mut Ground) -> Result<(), Failure> {
     let keys = ground.wish.slabs.mappings;
     let mut tiered = Tiered::start(ground, Options::three_nodes(ground.wish.shards), Some(60), 16 << 30).await?;
     tiered.found().await?;
     tiered.fill(0..keys).await?;
+    // A few rows that turn cold behind the first walk would not be worth a rewrite of their slabs, and would stay.
+    wait::pause(IDLE).await;
     hot_reads(&tiered, keys).await?;
     tiered.until_settled(MAPPINGS, u64::from(keys - 2 * HOT)).await?;
     let (live, dead) = (tiered.cold(|frozen| frozen.bytes).await, tiered.cold(|frozen| frozen.dead_bytes).await);

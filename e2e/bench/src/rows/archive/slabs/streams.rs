@@ -5,17 +5,35 @@ use crate::{Ground, tell};
 use std::time::Duration;
 use strata_e2e::{
     failure::Failure,
-    harness::{process::Options, resp::Connection, wait},
+    harness::{process::Options, wait},
 };
 
 const CONVERSATIONS: u64 = 200;
 const ENTRY_BYTES: u64 = 200;
 
-/// Appends one entry to each stream. Its text is random, so it hardly compresses.
-async fn append(connection: &mut Connection, id: &str, rng: &mut fastrand::Rng) -> Result<(), Failure> {
-    let mut text = || std::iter::repeat_with(|| rng.alphanumeric()).take(ENTRY_BYTES as usize).collect::<String>();
-    let lines: Vec<String> = (0..CONVERSATIONS).map(|stream| format!("XADD chat:{stream} {id} text {}", text())).collect();
-    connection.run(&lines).await.map(drop)
+/// The history is written through so many connections, each for its own streams, and with so many entries of a stream in one pipeline.
+const WRITERS: u64 = 4;
+const ENTRIES_AT_ONCE: u64 = 10;
+
+/// The command that appends an entry. Its text is random, so it hardly compresses.
+fn append(stream: u64, id: &str, rng: &mut fastrand::Rng) -> String {
+    let text: String = std::iter::repeat_with(|| rng.alphanumeric()).take(ENTRY_BYTES as usize).collect();
+    format!("XADD chat:{stream} {id} text {text}")
+}
+
+/// Writes the old entries of one writer's streams.
+async fn write_history(tiered: &Tiered, writer: u64, entries: u64) -> Result<(), Failure> {
+    let (mut connection, mut rng) = (tiered.connect().await?, fastrand::Rng::with_seed(writer));
+    for first in (1..=entries).step_by(ENTRIES_AT_ONCE as usize) {
+        let ids = first..=entries.min(first + ENTRIES_AT_ONCE - 1);
+        let pairs = (writer..CONVERSATIONS).step_by(WRITERS as usize).flat_map(|stream| ids.clone().map(move |millis| (stream, millis)));
+        let lines: Vec<String> = pairs.map(|(stream, millis)| append(stream, &format!("{millis}-0"), &mut rng)).collect();
+        connection.run(&lines).await?;
+        if writer == 0 && first % 5_000 == 1 {
+            tell(&format!("  {STREAMS}: {first} of {entries} entries in each stream"));
+        }
+    }
+    connection.expect(&format!("XLEN chat:{writer}"), &entries.to_string()).await
 }
 
 pub(super) async fn measure(ground: &mut Ground) -> Result<(), Failure> {
@@ -23,14 +41,13 @@ pub(super) async fn measure(ground: &mut Ground) -> Result<(), Failure> {
     let tiered = Tiered::start(ground, Options::one_node(ground.wish.shards), Some(60), 16 << 30).await?;
     tiered.found().await?;
     tiered.tier_rows().await?;
-    let (mut connection, mut rng) = (tiered.connect().await?, fastrand::Rng::with_seed(1));
-    for millis in 1..=entries {
-        append(&mut connection, &format!("{millis}-0"), &mut rng).await?;
-    }
+    futures_util::future::try_join_all((0..WRITERS).map(|writer| write_history(&tiered, writer, entries))).await?;
+    let (mut connection, mut rng) = (tiered.connect().await?, fastrand::Rng::with_seed(WRITERS));
     let converse = async {
         loop {
             wait::pause(Duration::from_secs(5)).await;
-            if let Err(failure) = append(&mut connection, "*", &mut rng).await {
+            let lines: Vec<String> = (0..CONVERSATIONS).map(|stream| append(stream, "*", &mut rng)).collect();
+            if let Err(failure) = connection.run(&lines).await {
                 return failure;
             }
         }
