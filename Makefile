@@ -139,9 +139,9 @@ coverage: ## The share of lines that seeds of the simulation alone come to: `mak
 	@e2e/needs build go
 	@e2e/coverage $(or $(SEEDS),1000)
 
-conformance: ## Redis's own tests of strings, hashes and keys, against a standalone node; `make conformance UNIT=type/string`
-	@e2e/needs build conformance
-	$(BUILD) --bin strata-node
+conformance: ## Redis's own tests of strings, hashes and keys, against a standalone node; `UNIT=type/string` names others, `COLD=1` keeps every row in the bucket
+	@e2e/needs build conformance $(if $(COLD),go)
+	$(BUILD) $(if $(COLD),--example all_cold,--bin strata-node)
 	@e2e/conformance $(UNIT)
 
 clients: ## redis-py, go-redis, Jedis, Lettuce and ioredis while leaders change, then Celery, BullMQ, Sidekiq and node-redis; needs Node.js, Maven and Ruby, too

@@ -16,7 +16,11 @@ mod reopen;
 pub use arguments::Arguments;
 
 use super::run::{self, Failure, Node};
-use crate::{config::Config, limits, shell::integrity::restart::REOPEN};
+use crate::{
+    config::Config,
+    limits,
+    shell::{integrity::restart::REOPEN, runtime::threads::HostHandle},
+};
 use director::Director;
 use folder::Opened;
 use std::{io, net::SocketAddr, path::Path};
@@ -28,11 +32,26 @@ use tokio::net::TcpListener;
 
 /// Runs a standalone node until it is told to stop, or must.
 pub fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let config = arguments.config()?;
-    run::start(&mut run::runtime_builder(), LogFormat::Text, None, serve(arguments, config))
+    run_with(arguments, |_, _, _| std::future::pending())
 }
 
-async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
+/// Likewise with a task beside it, which gets the host, the configuration and the address of the plain port. Its failure ends the node.
+pub fn run_with<Task>(arguments: &Arguments, beside: impl FnOnce(HostHandle, Config, SocketAddr) -> Task) -> Result<(), Failure>
+where
+    Task: Future<Output = Result<(), Failure>> + Send + 'static,
+{
+    let config = arguments.config()?;
+    run::start(&mut run::runtime_builder(), LogFormat::Text, None, serve(arguments, config, beside))
+}
+
+async fn serve<Task>(
+    arguments: &Arguments,
+    config: Config,
+    beside: impl FnOnce(HostHandle, Config, SocketAddr) -> Task,
+) -> Result<(), Failure>
+where
+    Task: Future<Output = Result<(), Failure>> + Send + 'static,
+{
     introduce(arguments, &config);
     let mut sizes = run::choose_sizes(&config)?;
     // Before anything is written: a second node by mistake finds the port taken, and leaves no folder behind.
@@ -81,6 +100,7 @@ async fn serve(arguments: &Arguments, config: Config) -> Result<(), Failure> {
     }
     node.default_table = arguments.table.clone().filter(|table| table != "default").unwrap_or_default().into();
     node.serve_clients(&config, plain, cluster, Path::new(""))?;
+    node.run_beside(beside(node.host.clone(), config.clone(), plain_at));
     if shards > 1 {
         tracing::info!(
             shards,

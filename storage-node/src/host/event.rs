@@ -14,6 +14,7 @@ use strata_engine::{
     log::{LogBatch, sync_history::SyncHistory},
     tablet::Tablet,
 };
+use strata_kv::{format::cold::Segment, upkeep::tiering::Run};
 use strata_kv::{protocol::publication::Publication, view::notifications::Notifications};
 use strata_node_api::{Answer, Order, RefusalClass};
 
@@ -143,6 +144,14 @@ pub enum Event<T> {
         shard: ShardId,
         /// The value.
         value: Arc<ReadValue>,
+    },
+    /// For tests that cannot wait for a walk: these slabs lie in the segment of this number, and take the place of their rows. Only for a shard that no
+    /// walk works on.
+    SlabsUploaded {
+        /// Whose.
+        shard: ShardId,
+        /// The number, the segment and its slabs.
+        step: Arc<(u32, Segment, Vec<Run>)>,
     },
     /// The files of a tablet were read for a snapshot or for a checkpoint, which is not made of what cannot be read.
     TabletDamaged {

@@ -16,8 +16,15 @@ use super::{
 };
 use crate::clock::{FollowingClock, Moment};
 use std::{fmt, sync::Arc};
-use strata_base::planted::{Mistake, planted};
-use strata_engine::{EngineError, log::sync_history::SyncHistory, tablet::TabletStore};
+use strata_base::{
+    ShardId,
+    planted::{Mistake, planted},
+};
+use strata_engine::{
+    EngineError,
+    log::sync_history::SyncHistory,
+    tablet::{Tablet, TabletStore},
+};
 
 /// Names a machine within its node. Mail is sent, and read, in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -95,6 +102,11 @@ impl<T> Machine<T> {
     /// Which one it is.
     pub fn id(&self) -> MachineId {
         self.id
+    }
+
+    /// The tablets of the node, as control or the archiver has last heard of them.
+    pub fn tablets(&self) -> Vec<(ShardId, Arc<dyn Tablet>)> {
+        self.loops.statuses().filter_map(|replica| Some((replica.shard, replica.tablet()?))).collect()
     }
 
     /// Names the function that is told when a command enters a stage, for traces.

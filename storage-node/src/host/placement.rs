@@ -70,6 +70,7 @@ impl Placement {
             | Event::SnapshotOnItsWay { shard, .. }
             | Event::SnapshotSent { shard, .. }
             | Event::FrozenRead { shard, .. }
+            | Event::SlabsUploaded { shard, .. }
             | Event::TabletDamaged { shard, .. } => give(of(shard), event),
             Event::Made(ref made) => give(of(made.shard()), event),
             Event::Prefetched(ref prefetched) => give(of(prefetched.shard()), event),

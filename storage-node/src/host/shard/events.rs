@@ -1,7 +1,7 @@
 //! Commands, messages and the results of work on other threads, on their way to the replicas that they concern.
 
 use super::{
-    ShardTurn,
+    Maintenance, ShardTurn,
     lifecycle::{damage, divergence, split_child},
     read::{barrier::Reading, disk::DiskReadReturn, log},
     replica::Replica,
@@ -45,6 +45,13 @@ impl<T> ShardTurn<'_, T> {
             Event::Prefetched(prefetched) => self.on_prefetched(*prefetched),
             Event::DiskReadReturned(returned) => self.on_disk_read_returned(returned),
             Event::FrozenRead { shard, value } => self.on_frozen_read(shard, value),
+            Event::SlabsUploaded { shard, step } => {
+                self.replicas
+                    .get_mut(&shard)
+                    .into_iter()
+                    .for_each(|replica| replica.archive.begin_step(0, Maintenance::MoveOut(step.clone())));
+                self.cx.touch(shard);
+            }
             Event::TabletDamaged { shard, tablet, reason } => self.on_tablet_damaged(shard, &tablet, reason),
             Event::Files(done) => self.on_files(*done),
             Event::Notifications(notifications) => self.cx.shared.notifications = notifications,
