@@ -29,7 +29,7 @@ pub(super) fn weight(request: &Request) -> Option<u32> {
     (bytes <= limits::HEDGED_BYTES_MAX).then_some(1)
 }
 
-/// Asks up to three times. Each repetition takes one of the `spare` permits, so that a store that is slow for all gets little more load.
+/// Asks up to three times at once. Each repetition takes one of the `spare` permits, so that a store that is slow for all gets little more load.
 /// `weight` multiplies the patience and the permits, up to all of them.
 pub(super) async fn hedged<F: Future<Output = Answered>>(
     patience: Duration,
@@ -41,8 +41,9 @@ pub(super) async fn hedged<F: Future<Output = Answered>>(
     let (mut under_way, mut permits) = (FuturesUnordered::from_iter([numbered(0)]), Vec::new());
     loop {
         match timeout(patience * weight, under_way.next()).await {
-            // A repetition that is refused must not end the request that may still succeed.
-            Ok(Some((1.., Err(error)))) if !error.is_not_found() => {}
+            // A repetition that is refused must not end the request that may still succeed. Another takes its place, since a request that
+            // stalls in an outage may well outlast it.
+            Ok(Some((1.., Err(error)))) if !error.is_not_found() => drop(permits.pop()),
             Ok(answer) => return answer.expect("the first request is under way").1,
             Err(_) if permits.len() < 2 => {
                 if let Ok(permit) = spare.try_acquire_many(weight.min(limits::HEDGES_MAX as u32)) {
@@ -98,7 +99,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_stalled_request_is_repeated_twice_at_most_and_only_with_spare_permits() {
+    async fn a_stalled_request_is_repeated_twice_at_once_at_most_and_only_with_spare_permits() {
         let (long, short) = (Duration::from_secs(60), Duration::from_millis(200));
         assert_eq!(play("a", 8, long).await, (true, 1));
         assert_eq!(play("f", 8, long).await, (false, 1));
@@ -106,5 +107,10 @@ mod tests {
         assert_eq!(play("sfa", 8, long).await, (true, 3));
         assert!(!play("sssa", 8, short).await.0);
         assert_eq!(play("sa", 0, short).await, (false, 1));
+    }
+
+    #[tokio::test]
+    async fn a_request_that_stalls_in_an_outage_is_answered_when_the_store_is_back() {
+        assert_eq!(play("sffffa", 1, Duration::from_secs(5)).await, (true, 6));
     }
 }
