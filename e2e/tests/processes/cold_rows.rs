@@ -1,6 +1,6 @@
 //! Small keys, the old entries of streams and large values lie in the bucket as slabs, and everything goes on over them.
 
-use crate::tiering::options;
+use crate::tiering::{COLD_AFTER_SECONDS, options};
 use redis::{FromRedisValue, Value};
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 use strata_archive::restore::Target;
@@ -30,11 +30,11 @@ const FILM_MIB: usize = 70;
 type Entries = Vec<(String, Vec<String>)>;
 
 /// Tags fill slots, as the keys of a large table do.
-fn key(number: usize) -> String {
+pub fn key(number: usize) -> String {
     format!("id:{{{}}}:{number:08}", number % 16)
 }
 
-fn value(number: usize) -> String {
+pub fn value(number: usize) -> String {
     format!("{:024x}", (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
@@ -85,12 +85,14 @@ async fn until_cold(cluster: &ProcessCluster, is_enough: impl Fn(u64) -> bool) -
     .await
 }
 
-async fn with_cold_mappings(scene: &Scene) -> Result<RedisClient, Failure> {
+pub async fn with_cold_mappings(scene: &Scene) -> Result<RedisClient, Failure> {
     let mut client = start(scene).await?;
     for first in (0..MAPPINGS).step_by(500) {
         let pairs: String = (first..first + 500).map(|number| format!(" {} {}", key(number), value(number))).collect();
         ask::<()>(&mut client, &format!("MSET{pairs}")).await?;
     }
+    // If a walk found only some of them cold, the next would leave dead bytes, whose segments are rewritten even with `rows` off.
+    wait::pause(Duration::from_secs(COLD_AFTER_SECONDS + 1)).await;
     move_rows(&scene.cluster, MAPPINGS).await.map(|()| client)
 }
 
@@ -151,9 +153,10 @@ fn a_cold_key_costs_one_request_and_counts_and_absent_keys_none() -> Result<(), 
 fn a_bucket_that_is_down_or_lacks_an_object_never_says_no_such_key() -> Result<(), Failure> {
     play_archived("a_bucket_that_is_down_or_lacks_an_object_never_says_no_such_key", options(), async |scene, ground| {
         let mut client = with_cold_mappings(scene).await?;
-        let lines = [format!("GET {}", key(1)), format!("SET {} other", key(2)), format!("DEL {}", key(3))];
+        let lines =
+            |first: usize| [format!("GET {}", key(first)), format!("SET {} other", key(first + 1)), format!("DEL {}", key(first + 2))];
         ground.proxy.set_mode(Mode::Refuse);
-        for line in &lines {
+        for line in &lines(1) {
             let said = refusal(&mut client, line).await;
             Failure::unless(said.contains("COLDUNAVAILABLE"), || format!("without a bucket, {line} says {said}"))?;
         }
@@ -166,7 +169,8 @@ fn a_bucket_that_is_down_or_lacks_an_object_never_says_no_such_key() -> Result<(
         for (nth, (object, _)) in objects.iter().enumerate() {
             if nth % 2 == 0 { ground.store.remove(object)? } else { ground.store.change(object, |bytes| bytes.fill(0))? }
         }
-        for line in &lines {
+        // Other keys: the last fetch for a refused command may have brought its row home when the bucket came back.
+        for line in &lines(4) {
             let said = refusal(&mut client, line).await;
             Failure::unless(objects.iter().any(|(object, _)| said.contains(object)), || format!("without its object, {line} says {said}"))?;
         }

@@ -28,12 +28,14 @@ use strata_node_api::{OrderKind, RecordedBackup};
 /// How long values may take to move.
 const MOVED_DEADLINE: Duration = Duration::from_secs(90);
 
+pub const COLD_AFTER_SECONDS: u64 = 3;
+
 const STRINGS: usize = 600;
 const STRING_BYTES: usize = 4 << 10;
 const FIELDS: usize = 200;
 
 pub fn options() -> Options {
-    let archive = ArchiveSettings { cold_after_seconds: Some(3), ..ArchiveSettings::below("scenario/tiering") };
+    let archive = ArchiveSettings { cold_after_seconds: Some(COLD_AFTER_SECONDS), ..ArchiveSettings::below("scenario/tiering") };
     Options { settings: Settings { archive: Some(archive), ..Settings::default() }, ..Options::three_nodes(4) }
 }
 
