@@ -182,6 +182,8 @@ pub(super) fn shared_options(settings: RocksSettings, memory: &SharedMemory) -> 
     set_compression(&mut options);
     options.set_level_compaction_dynamic_level_bytes(true);
     options.set_bytes_per_sync(MIB as u64);
+    // By default each tablet reserves 4 MiB of the volume for its manifest.
+    options.set_manifest_preallocation_size(64 << 10);
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Warn);
     options.set_stats_dump_period_sec(0);
@@ -205,8 +207,27 @@ mod tests {
     use super::*;
     use crate::tablet::{TabletChange, TabletStore};
     use bytes::Bytes;
-    use std::time::{Duration, Instant};
+    use std::{
+        os::unix::fs::MetadataExt,
+        path::Path,
+        time::{Duration, Instant},
+    };
     use strata_base::ShardId;
+
+    fn allocated_bytes(path: &Path) -> u64 {
+        let below: u64 = path.read_dir().into_iter().flatten().map(|entry| allocated_bytes(&entry.expect("an entry").path())).sum();
+        below + path.metadata().map_or(0, |found| found.blocks() * 512)
+    }
+
+    #[test]
+    fn an_empty_tablet_takes_less_than_a_mebibyte_of_its_volume() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 64 << 20, open_files: 512, direct_io: false };
+        let store = RocksTabletStore::new(folder.path(), settings).expect("a store");
+        let _tablet = store.create(ShardId(1), 1).expect("a tablet");
+        let bytes = allocated_bytes(folder.path());
+        assert!(bytes < 1 << 20, "it takes {bytes} bytes");
+    }
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "RocksDB paces by the real clock, and a slow machine cannot break a lower bound")]
