@@ -1,7 +1,11 @@
 //! A damaged folder that has an archive.
 
 use super::{Site, bucket};
-use crate::damaged_folders::{accepting, flip_in};
+use crate::{
+    cold_rows,
+    damaged_folders::{accepting, flip_in},
+    tiering,
+};
 use std::fs::{self, File};
 use strata_e2e::{failure::Failure, harness::process::Options, scene::play_archived};
 
@@ -36,6 +40,23 @@ fn a_salvaged_folder_leaves_its_archive_alone_and_can_begin_another() -> Result<
         site.refuses(&format!("{new} {flag}"), &["Nothing was changed", "and no bucket"]).await?;
         site.start(&flag).await?;
         site.expect(&[("DBSIZE", "2"), ("GET c", "later")]).await
+    })
+}
+
+#[test]
+fn a_copy_that_has_lost_its_bucket_goes_on_without_its_cold_keys() -> Result<(), Failure> {
+    play_archived("a_copy_that_has_lost_its_bucket_goes_on_without_its_cold_keys", tiering::options(), async |scene, ground| {
+        cold_rows::with_cold_mappings(scene).await?;
+        scene.cluster.until_archived().await?;
+        let (mut copy, cold) = (Site::new(scene.cluster.folder(), "copy")?, cold_rows::key(1));
+        copy.start(&bucket(ground, "--from scenario/tiering")).await?;
+        copy.expect(&[(&format!("GET {}", cold_rows::key(2)), &cold_rows::value(2)), ("SET mine kept", "OK")]).await?;
+        copy.expect(&[(&format!("DEL {}", cold_rows::key(2)), "1"), ("DBSIZE", "8000")]).await?;
+        copy.ward = None;
+        flip_in(&copy.data.join("founding.json"), "scenario");
+        copy.refuses("", &["founding.json is damaged", "cold keys"]).await?;
+        copy.start(&accepting(&copy.said())?).await?;
+        copy.expect(&[("DBSIZE", "1"), ("RANDOMKEY", "mine"), (&format!("GET {cold}"), "nil"), (&format!("SET {cold} new"), "OK")]).await
     })
 }
 

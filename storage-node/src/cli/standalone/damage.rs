@@ -125,7 +125,12 @@ fn salvage_if_accepted(
         .into());
     }
     tracing::warn!("{found}; accepting the loss of {loss}. {keys}");
-    Ok(salvage.replace_store(disk, identity, shards, is_scratch)?)
+    let tie = match (is_scratch, is_founding_lost) {
+        (true, _) => salvage::BucketTie::Kept,
+        (false, true) => salvage::BucketTie::Lost,
+        (false, false) => salvage::BucketTie::Left,
+    };
+    Ok(salvage.replace_store(disk, identity, shards, tie)?)
 }
 
 fn describe_damage(damage: &[EngineError]) -> String {
@@ -149,7 +154,9 @@ fn describe_keys(salvage: &Salvage, shards: &[Descriptor], counts: &BTreeMap<Sha
 fn bucket_loss(is_archived: bool, is_founding_lost: bool) -> Option<&'static str> {
     match (is_archived, is_founding_lost) {
         (true, _) => Some("the tie to its archive, which stays as it is"),
-        (false, true) => Some("the tie to its bucket, and the cold values that only the bucket has"),
+        (false, true) => {
+            Some("the tie to its bucket, and the cold values and cold keys that only the bucket has (the count below includes those keys)")
+        }
         (false, false) => None,
     }
 }

@@ -3,7 +3,7 @@
 //! A sound tablet is linked, and takes the later entries. A damaged one is copied as far as it can be read, and takes all entries again: effects
 //! only put and delete bytes, so that brings back every row which they have written. Then keys whose elements are incomplete are removed.
 
-use super::survey::TabletSurvey;
+use super::{salvage::BucketTie, survey::TabletSurvey};
 use crate::{
     agreement::{AgreementKind, LogEntry},
     bridge::{ViewReader, apply_effect, commands_of},
@@ -48,6 +48,7 @@ pub(super) struct Rebuild<'a> {
     pub(super) row: Range<u64>,
     /// The users that the node has last known. A loss must not let anybody in.
     pub(super) users: Option<&'a [u8]>,
+    pub(super) tie: BucketTie,
     pub(super) scratch: &'a Path,
 }
 
@@ -68,6 +69,9 @@ impl Rebuild<'_> {
             self.copy(&old.remains(shard, generation, original, self.scratch)?, &*tablet, &mut applied)?;
             tablet
         };
+        if self.tie == BucketTie::Lost {
+            drop_cold_keys(&*tablet, &mut applied.counts)?;
+        }
         let put = |key, value| TabletChange::Put(TabletFamily::System, Bytes::from_static(key), value);
         let mut changes = vec![put(DESCRIPTOR_KEY, self.descriptor.encode()), put(APPLIED_KEY, applied.encode())];
         // The history that archive and change stream know ends here. The identity has the catalog.
@@ -166,6 +170,16 @@ impl Rebuild<'_> {
         applied.counts = counts;
         Ok(())
     }
+}
+
+/// Removes the keys that live in slabs. Without their bucket, nobody could read, write or delete them, and no scan could pass them.
+fn drop_cold_keys(tablet: &dyn Tablet, counts: &mut AllCounts) -> Result<(), EngineError> {
+    for database in 0..DATABASES {
+        let keys = rows_in_slabs(tablet, Family::Meta, &[database], &[database + 1])?;
+        counts.set(database, counts.of(database).changed_by(-keys.cast_signed(), 0));
+    }
+    let [from, to] = [0, DATABASES].map(|database| slab::index_key(Family::Meta, &[database]));
+    tablet.write(vec![TabletChange::DeleteRange(TabletFamily::Data, from, to)])
 }
 
 fn repair_index(remains: &TabletRemains, tablet: &dyn Tablet) -> Result<(), EngineError> {

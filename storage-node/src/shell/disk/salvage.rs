@@ -189,20 +189,14 @@ impl Salvage {
     }
 
     /// Gives a standalone node new tablets with these descriptors, an empty log, and this identity.
-    pub fn replace_store(
-        self,
-        disk: &mut Disk,
-        identity: Identity,
-        shards: Vec<Descriptor>,
-        keeps_founding: bool,
-    ) -> Result<(), EngineError> {
+    pub fn replace_store(self, disk: &mut Disk, identity: Identity, shards: Vec<Descriptor>, tie: BucketTie) -> Result<(), EngineError> {
         let (folder, log) = self.copy_log(disk)?;
         let (new, mut replicas) = (RocksTabletStore::new(&folder.join(TABLETS_FOLDER), disk.settings)?, Vec::new());
         let (users, scratch) = (self.users.as_deref(), folder.join("scratch"));
         for descriptor in &shards {
             let shard = descriptor.shard;
             let Some(ShardSalvage { base, row, .. }) = self.shards.get(&shard) else { continue };
-            let rebuild = Rebuild { descriptor, log: &log, base: *base, row: row.clone(), users, scratch: &scratch };
+            let rebuild = Rebuild { descriptor, log: &log, base: *base, row: row.clone(), users, tie, scratch: &scratch };
             let applied = rebuild.run(&disk.tablets, disk.survey.tablets.get(&shard), &new)?;
             let record = record_at(descriptor.voters[0], FIRST_GENERATION, (applied.index, applied.term));
             let hard_state = HardState { term: applied.term, vote: 0, commit: applied.index };
@@ -213,7 +207,7 @@ impl Salvage {
         if users.is_none() {
             set_aside(&folder, Path::new(stored_users::TEXT))?;
         }
-        if !keeps_founding {
+        if tie != BucketTie::Kept {
             set_aside(&folder, Path::new(FOUNDING_FILE))?;
         }
         identity.store(&folder)?;
@@ -228,6 +222,17 @@ impl Salvage {
         self.remains.copy(self.shards.iter().map(|(shard, salvage)| (*shard, salvage.row.clone())).collect(), &log)?;
         Ok((folder, log))
     }
+}
+
+/// What becomes of the file that ties a salvaged folder to its bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BucketTie {
+    /// A scratch copy goes on reading its source.
+    Kept,
+    /// The folder leaves its archive, if it has one.
+    Left,
+    /// The file is damaged, so nothing cold can be read any more.
+    Lost,
 }
 
 fn record_at(peer: PeerId, generation: u64, (truncated_index, truncated_term): (u64, u64)) -> ReplicaRecord {
