@@ -212,7 +212,7 @@ pub trait Tablet: Send + Sync {
 
     /// About how many bytes the meta and the data family have in each of two sets of ranges. Waits for no disk: the estimate is made in the
     /// background, so each call returns the one that an earlier call has asked for.
-    fn estimate_bytes(&self, halves: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]>;
+    fn estimate_bytes(&self, halves: &dyn Fn() -> [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]>;
 
     /// These ranges of the meta and the data family are being deleted for good. Their space is freed as soon as they have no key. Waits for no disk.
     fn disown(&self, ranges: Vec<(Bytes, Bytes)>);

@@ -96,7 +96,12 @@ impl CachedTablet {
     fn follow(&self, change: &TabletChange) {
         let (family, key, value) = match change {
             TabletChange::DeleteRange(..) if planted(Mistake::CacheMissesRangeDelete) => return,
-            TabletChange::DeleteRange(family, ..) => return self.forget(*family),
+            TabletChange::DeleteRange(family, from, to) => {
+                if *family == TabletFamily::Data && self.listed.is_some_and(|listed| listed.overlaps(from, to)) {
+                    self.forget_listings();
+                }
+                return self.forget(*family);
+            }
             TabletChange::Delete(..) if planted(Mistake::CacheEntryStale) => return,
             TabletChange::Delete(family, key) => (family, key, None),
             TabletChange::Put(family, key, value) => (family, key, Some(&value[..])),
@@ -113,9 +118,10 @@ impl CachedTablet {
         if let Some(space) = self.spaces.get(family as usize) {
             space.store(self.cache.new_space(), Release);
         }
-        if family == TabletFamily::Data {
-            self.listings.store(self.cache.new_space(), Release);
-        }
+    }
+
+    fn forget_listings(&self) {
+        self.listings.store(self.cache.new_space(), Release);
     }
 
     /// Stands between two accesses to shared memory. Tests switch threads here, in every possible order.
@@ -138,6 +144,7 @@ impl Tablet for CachedTablet {
         let written = self.tablet.write(changes);
         if written.is_err() {
             TabletFamily::ALL.into_iter().for_each(|family| self.forget(family));
+            self.forget_listings();
         }
         self.preempt();
         self.versions.finish(batch);
@@ -215,7 +222,7 @@ impl Tablet for CachedTablet {
         self.tablet.disown(ranges);
     }
 
-    fn estimate_bytes(&self, halves: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
+    fn estimate_bytes(&self, halves: &dyn Fn() -> [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
         self.tablet.estimate_bytes(halves)
     }
 

@@ -355,7 +355,7 @@ impl Tablet for MemoryTablet {
 
     fn disown(&self, _: Vec<(Bytes, Bytes)>) {}
 
-    fn estimate_bytes(&self, _: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
+    fn estimate_bytes(&self, _: &dyn Fn() -> [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
         None
     }
 

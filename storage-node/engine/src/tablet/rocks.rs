@@ -493,8 +493,8 @@ impl Tablet for RocksTablet {
         *self.disowned() = ranges;
     }
 
-    fn estimate_bytes(&self, halves: [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
-        self.ask_for_estimate(halves)
+    fn estimate_bytes(&self, halves: &dyn Fn() -> [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
+        self.ask_for_estimate(halves())
     }
 
     fn defer_rewrites(&self) -> RewritesDeferred {

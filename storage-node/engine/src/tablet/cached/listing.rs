@@ -24,6 +24,11 @@ impl Listed {
     fn prefix_of(self, key: &[u8]) -> Option<&[u8]> {
         key.get(..self.prefix_bytes).filter(|prefix| prefix[0] == self.tag)
     }
+
+    /// Whether a range may have listed keys.
+    pub(super) fn overlaps(self, from: &[u8], to: &[u8]) -> bool {
+        (from.first()..=to.first()).contains(&Some(&self.tag))
+    }
 }
 
 impl CachedTablet {

@@ -146,6 +146,11 @@ fn a_listed_range_is_scanned_without_the_tablet() {
     cached.tablet.write(vec![put(Data, "xa2", "behind")]).expect("memory takes it");
     cached.write(vec![put(Data, "xa4", "4")]).expect("memory takes it");
     assert_eq!(answers(&queries, &*cached.in_memory()), "[3][4];");
+    let delete = |from: &'static str, to: &'static str| TabletChange::DeleteRange(Data, from.into(), to.into());
+    cached.write(vec![delete("a", "b"), delete("y", "z")]).expect("memory takes it");
+    assert_eq!(answers(&queries, &*cached.in_memory()), "[3][4];");
+    cached.write(vec![delete("w", "xa2")]).expect("memory takes it");
+    assert_eq!(answers(&queries, &*cached.in_memory()), "[behind][3][4];");
 }
 
 #[test]

@@ -186,5 +186,5 @@ pub(in crate::host::shard) fn work_left<T>(replica: &Replica<T>, node: &NodeStat
 pub(in crate::host::shard) fn half_bytes<T>(replica: &Replica<T>) -> Option<[u64; 2]> {
     let tablet = replica.tablet.as_ref().filter(|_| replica.group.is_leader())?;
     let Some((lower, upper)) = replica.slots().halves() else { return Some([tablet.file_bytes(), 0]) };
-    tablet.estimate_bytes([lower, upper].map(ranges_of))
+    tablet.estimate_bytes(&|| [lower, upper].map(ranges_of))
 }
