@@ -8,6 +8,10 @@ use strata_sim::{
     campaign::{self, Seeds},
 };
 
+/// A run allocates so much that the system's allocator would take a third of its time.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// The whole cluster in a seeded simulation, judged by checkers that can fail.
 #[derive(Debug, Parser)]
 struct Arguments {

@@ -13,6 +13,10 @@ use std::collections::BTreeSet;
 use strata_e2e::{checker, failure::Failure, say::say};
 use strata_sim::{Check, FINDER, Fault, Planted, Played, Run, TimedFault};
 
+/// A run allocates so much that the system's allocator would take a third of its time.
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// Seeds that are always played.
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=40;
 
