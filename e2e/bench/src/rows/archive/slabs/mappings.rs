@@ -117,16 +117,22 @@ async fn cold_reads(tiered: &Tiered, keys: u32, slab_bytes: u64) -> Result<(), F
     Ok(())
 }
 
+/// The round trips of a pipeline show in how much longer it takes with a slower bucket. The rest of its time goes to CPU and commits.
 async fn overwrites(tiered: &Tiered, keys: u32) -> Result<(), Failure> {
-    let (mut connection, mut times) = (tiered.connect().await?, Vec::new());
-    for first in (keys / 4..).step_by(32).take(21) {
+    const SLOWER_BY: Duration = Duration::from_millis(200);
+    let (mut connection, mut times) = (tiered.connect().await?, [Vec::new(), Vec::new()]);
+    for (first, is_slow) in (keys / 4..).step_by(32).zip([true, false].into_iter().cycle()).take(42) {
+        tiered.proxy.set_delay(if is_slow { DELAY + SLOWER_BY } else { DELAY });
         let lines: Vec<String> = (first..first + 32).map(|key| format!("SET {} new", key_name(key))).collect();
         let start = Instant::now();
         connection.run(&lines).await?.iter().try_for_each(|reply| reply.check("SET", "OK"))?;
-        times.push(start.elapsed());
+        times[usize::from(is_slow)].push(start.elapsed());
     }
-    let time = median(times);
-    tell(&format!("bench {MAPPINGS} overwrites round_trips={:.1} ({time:.1?} for a pipeline of 32)", time.div_duration_f64(DELAY)));
+    let [usual, slow] = times.map(median);
+    tell(&format!(
+        "bench {MAPPINGS} overwrites round_trips={:.1} ({usual:.1?} for a pipeline of 32, and {slow:.1?} with a bucket slower by {SLOWER_BY:?})",
+        slow.saturating_sub(usual).div_duration_f64(SLOWER_BY)
+    ));
     Ok(())
 }
 
@@ -138,6 +144,7 @@ async fn copies(tiered: &mut Tiered, keys: u32) -> Result<(), Failure> {
     tiered.cluster.checkpoint_all().await?;
     let checkpoint = tiered.proxy.traffic().since(&before).bytes_up;
 
+    tiered.cluster.kill(2);
     tiered.cluster.empty_disk(2)?;
     tiered.cluster.restart(2).await?;
     tiered.cluster.replace_store(2).await?;
