@@ -38,10 +38,12 @@ pub(super) fn require_sound(arguments: &Arguments, config: &Config, disk: &mut D
         tracing::info!("reading all files for --accept-data-loss");
         disk.verify_tablets();
     }
+    let needs_founding = || {
+        let has_cold_keys = disk.survey.tablets.values().any(|tablet| tablet.has_cold_keys);
+        has_cold_keys || (disk.survey.identity_damage.is_none() && descriptors(disk, &disk.identity, None).is_none())
+    };
     let founding = read_founding(data, &disk.identity).and_then(|founding| match founding {
-        None if disk.survey.identity_damage.is_none() && descriptors(disk, &disk.identity, None).is_none() => {
-            Err(EngineError::missing(&data.join(FOUNDING_FILE)))
-        }
+        None if needs_founding() => Err(EngineError::missing(&data.join(FOUNDING_FILE))),
         founding => Ok(founding),
     });
     let damage: Vec<EngineError> = disk.survey.damage().chain(founding.as_ref().err()).cloned().collect();

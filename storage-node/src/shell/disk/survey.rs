@@ -10,6 +10,7 @@ use crate::{
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::ControlFlow,
     path::Path,
 };
 use strata_archive::format::documents::{ClusterDocument, Document};
@@ -19,6 +20,10 @@ use strata_engine::{
     identity::Identity,
     log::{LogCheck, LogState, ShardOutline},
     tablet::{RocksTabletStore, TabletFamily, TabletStore},
+};
+use strata_kv::{
+    Family,
+    format::{record::DATABASES, slab},
 };
 use strata_node_api::ArchiveClaim;
 use strata_raft_group::Start;
@@ -44,6 +49,8 @@ pub struct TabletSurvey {
     pub state: Option<(Applied, Descriptor)>,
     /// Why it must not be opened.
     pub damage: Option<EngineError>,
+    /// Whether keys were seen that live in slabs.
+    pub has_cold_keys: bool,
 }
 
 impl Survey {
@@ -108,7 +115,7 @@ impl Survey {
 impl TabletSurvey {
     /// Of a tablet that must have applied the entries up to `truncated`, since its log begins after them.
     fn take(store: &RocksTabletStore, shard: ShardId, generation: u64, truncated: u64) -> TabletSurvey {
-        let mut unreadable_row = None;
+        let (mut unreadable_row, mut has_cold_keys) = (None, false);
         let state = store.inspect(shard, generation).and_then(|(tablet, manifest)| {
             let get = |key| tablet.get(TabletFamily::System, key).map_err(|error| as_damage(&store.path(shard, generation), error));
             let applied = get(APPLIED_KEY)?.and_then(|bytes| Applied::decode(&bytes));
@@ -116,10 +123,15 @@ impl TabletSurvey {
             let descriptor = get(DESCRIPTOR_KEY)?.and_then(|bytes| Descriptor::decode(&bytes).ok()).filter(|own| own.shard == shard);
             // The host opens no replica without these, and they may lie in other files.
             unreadable_row = AgreementKind::ALL.into_iter().find_map(|kind| get(kind.key()).err());
+            let [from, to] = [0, DATABASES].map(|database| slab::index_key(Family::Meta, &[database]));
+            let _left_to_the_scrub = tablet.scan(TabletFamily::Data, &from, &to, &mut |_, _| {
+                has_cold_keys = true;
+                ControlFlow::Break(())
+            });
             let is_behind = || EngineError::damaged(&manifest, format!("it has lost its end: the tablet lacks entries up to {truncated}"));
             applied.filter(|applied| applied.index >= truncated).zip(descriptor).ok_or_else(is_behind)
         });
-        TabletSurvey { generation, damage: state.as_ref().err().cloned().or(unreadable_row), state: state.ok() }
+        TabletSurvey { generation, damage: state.as_ref().err().cloned().or(unreadable_row), state: state.ok(), has_cold_keys }
     }
 
     /// Whether it has applied an entry. A crash can leave a new tablet without its record.
