@@ -2,6 +2,8 @@
 
 #[path = "sizes/removals.rs"]
 mod removals;
+#[path = "sizes/salvage.rs"]
+mod salvage;
 #[path = "sizes/shard.rs"]
 mod shard;
 #[path = "sizes/slabs.rs"]

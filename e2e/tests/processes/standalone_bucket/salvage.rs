@@ -45,7 +45,17 @@ fn a_salvaged_folder_leaves_its_archive_alone_and_can_begin_another() -> Result<
 
 #[test]
 fn a_copy_that_has_lost_its_bucket_goes_on_without_its_cold_keys() -> Result<(), Failure> {
-    play_archived("a_copy_that_has_lost_its_bucket_goes_on_without_its_cold_keys", tiering::options(), async |scene, ground| {
+    lose_the_founding("a_copy_that_has_lost_its_bucket_goes_on_without_its_cold_keys", tiering::options())
+}
+
+#[test]
+fn a_copy_of_one_slot_does_not_pass_for_a_folder_without_a_bucket() -> Result<(), Failure> {
+    let options = Options { shards: 1, is_one_slot: true, ..tiering::options() };
+    lose_the_founding("a_copy_of_one_slot_does_not_pass_for_a_folder_without_a_bucket", options)
+}
+
+fn lose_the_founding(name: &'static str, options: Options) -> Result<(), Failure> {
+    play_archived(name, options, async |scene, ground| {
         cold_rows::with_cold_mappings(scene).await?;
         scene.cluster.until_archived().await?;
         let (mut copy, cold) = (Site::new(scene.cluster.folder(), "copy")?, cold_rows::key(1));
@@ -53,10 +63,35 @@ fn a_copy_that_has_lost_its_bucket_goes_on_without_its_cold_keys() -> Result<(),
         copy.expect(&[(&format!("GET {}", cold_rows::key(2)), &cold_rows::value(2)), ("SET mine kept", "OK")]).await?;
         copy.expect(&[(&format!("DEL {}", cold_rows::key(2)), "1"), ("DBSIZE", "8000")]).await?;
         copy.ward = None;
-        flip_in(&copy.data.join("founding.json"), "scenario");
+        let (founding, aside) = (copy.data.join("founding.json"), copy.data.with_extension("json"));
+        fs::rename(&founding, &aside).expect("it is moved");
+        copy.refuses("", &["founding.json", "cold keys"]).await?;
+        fs::rename(&aside, &founding).expect("it is moved back");
+        flip_in(&founding, "scenario");
         copy.refuses("", &["founding.json is damaged", "cold keys"]).await?;
         copy.start(&accepting(&copy.said())?).await?;
         copy.expect(&[("DBSIZE", "1"), ("RANDOMKEY", "mine"), (&format!("GET {cold}"), "nil"), (&format!("SET {cold} new"), "OK")]).await
+    })
+}
+
+#[test]
+fn a_copy_with_a_damaged_tablet_keeps_its_cold_keys_and_its_logged_writes() -> Result<(), Failure> {
+    play_archived("a_copy_with_a_damaged_tablet_keeps_its_cold_keys_and_its_logged_writes", tiering::options(), async |scene, ground| {
+        cold_rows::with_cold_mappings(scene).await?;
+        scene.cluster.until_archived().await?;
+        let (mut copy, flags) = (Site::new(scene.cluster.folder(), "copy")?, bucket(ground, "--from scenario/tiering"));
+        let [cold, deleted, changed] = [1, 2, 3].map(cold_rows::key);
+        copy.start(&flags).await?;
+        copy.expect(&[(&format!("DEL {deleted}"), "1"), (&format!("SET {changed} new"), "OK")]).await?;
+        copy.ward = None;
+        for shard in fs::read_dir(copy.data.join("tablets")).expect("it has tablets").flatten() {
+            let tablets = fs::read_dir(shard.path()).into_iter().flatten().flatten();
+            tablets.for_each(|tablet| fs::write(tablet.path().join("CURRENT"), "damaged").expect("it is written"));
+        }
+        copy.refuses(&flags, &["CURRENT"]).await?;
+        copy.start(&format!("{flags} {}", accepting(&copy.said())?)).await?;
+        copy.expect(&[("DBSIZE", "7999"), (&format!("GET {deleted}"), "nil"), (&format!("GET {changed}"), "new")]).await?;
+        copy.expect(&[(&format!("GET {cold}"), &cold_rows::value(1))]).await
     })
 }
 

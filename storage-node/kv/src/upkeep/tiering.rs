@@ -27,7 +27,7 @@ pub use census::{Census, Live};
 pub use merge::{Run, merge};
 pub use moves::move_out;
 pub use pieces::Piece;
-pub use salvage::repair_index;
+pub use salvage::{IsSound, repair_index};
 pub use search::{Found, Old, Position, Search, SlabLayout, find, random_start};
 pub use wanted::{needed_by, wanted_by};
 

@@ -1,17 +1,16 @@
 //! Slabs of the real size: what stays on the volume, what a move uploads, and how many requests a command takes.
 
 use crate::shard::{parse, words};
-use bytes::Bytes;
 use std::ops::ControlFlow;
 use strata_base::{FeatureLevel, Hlc, SlotRange};
 use strata_kv::{
-    Effect, Facts, Family, Read, Reply,
+    Facts, Family, Read, Reply,
     command::Call,
-    format::{record::Keyspace, slab},
+    format::record::Keyspace,
     limits,
-    testing::{MapStore, TieredShard},
+    testing::TieredShard,
     upkeep::{
-        tiering::{self, Search, SlabLayout},
+        tiering::{Search, SlabLayout},
         trim,
     },
 };
@@ -19,17 +18,17 @@ use strata_kv::{
 const START_MS: u64 = 1_700_000_000_000;
 
 /// All its keys lie in one slot, as so many do in each slot of a large table.
-fn shard() -> TieredShard {
+pub fn shard() -> TieredShard {
     let facts = Facts { level: FeatureLevel::NEWEST, slots: SlotRange::ONE, ..Facts::default() };
     TieredShard { facts, hlc: Hlc::from_millis(START_MS), ..TieredShard::default() }
 }
 
-fn ask(shard: &mut TieredShard, line: &str) -> String {
+pub fn ask(shard: &mut TieredShard, line: &str) -> String {
     let call = Call { keyspace: Keyspace::of(shard.facts.slots), ..parse(line) };
     words(&shard.answer(&call, call.spec.is_write()))
 }
 
-fn fill(shard: &mut TieredShard, head: &str, numbers: std::ops::Range<usize>, item: impl Fn(usize) -> String) {
+pub fn fill(shard: &mut TieredShard, head: &str, numbers: std::ops::Range<usize>, item: impl Fn(usize) -> String) {
     for batch in numbers.collect::<Vec<_>>().chunks(1_000) {
         let reply = ask(shard, &batch.iter().fold(head.to_owned(), |line, number| line + " " + &item(*number)));
         assert!(!reply.starts_with("Error"), "{head}: {reply}");
@@ -37,18 +36,18 @@ fn fill(shard: &mut TieredShard, head: &str, numbers: std::ops::Range<usize>, it
 }
 
 /// A key of 16 bytes, and a value of 24 that does not compress well.
-fn mapping(number: usize) -> String {
+pub fn mapping(number: usize) -> String {
     let hash = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
     format!("id:{number:013} {hash:016x}{:08x}", hash.swap_bytes() as u32)
 }
 
 /// Everything is old, and a look passes as much as on a node at its slowest pace.
-fn all_old() -> Search {
+pub fn all_old() -> Search {
     Search { moves_rows: true, bytes_max: 256 << 10, keys_max: 16_000, ..Search::default() }
 }
 
 /// No payload is small enough for a frame.
-fn without_frames() -> Search {
+pub fn without_frames() -> Search {
     Search { slabs: SlabLayout { frame_bytes_max: 0, ..SlabLayout::default() }, ..all_old() }
 }
 
@@ -271,52 +270,6 @@ fn the_slabs_of_drawn_members_are_fetched_together() {
     shard.tier(&without_frames());
     assert_eq!(ask(&mut shard, "SRANDMEMBER set 40").split(' ').count(), 40);
     assert!(shard.round_trips.len() <= 8, "{:?}", shard.round_trips);
-}
-
-/// Each copy lacks one row of the tablet, or has an older one in its place.
-#[test]
-fn a_repaired_index_has_its_markers_and_no_row_twice() {
-    let mut shard = shard();
-    fill(&mut shard, "MSET", 0..1_000, mapping);
-    fill(&mut shard, "SADD set", 0..1_000, |number| format!("member-{number}"));
-    let hot = shard.tablet.clone();
-    shard.tier(&without_frames());
-    let first_slabs = shard.tablet.clone();
-    fill(&mut shard, "MSET", 1_000..1_500, mapping);
-    shard.tier(&without_frames());
-    let rows = |store: &MapStore, family| {
-        let mut rows = Vec::new();
-        let scanned = store.scan(family, &[], &[0xff; 8], &mut |key, value| {
-            rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-            ControlFlow::Continue(())
-        });
-        scanned.map(|()| rows).expect("a map is always readable")
-    };
-    let markers = rows(&shard.tablet, Family::Data).into_iter().filter(|(_, value)| value.is_empty()).map(|(key, _)| (Family::Data, key));
-    let lost = markers.chain([(Family::Meta, slab::SHARD_MARKER.into())]).map(|(family, key)| Effect::Delete { family, key });
-    let records = rows(&hot, Family::Meta).into_iter().step_by(300).map(|(key, value)| Effect::Put { family: Family::Meta, key, value });
-    let summaries = rows(&first_slabs, Family::Data).into_iter().filter(|(key, _)| shard.tablet.get(Family::Data, key) == Ok(None));
-    let summaries = summaries.map(|(key, value)| Effect::Put { family: Family::Data, key, value });
-    let damages: Vec<Effect> = lost.chain(records).chain(summaries).collect();
-    assert!(damages.len() >= 8);
-    for damage in damages {
-        let mut copy = shard.clone();
-        copy.tablet.apply(&damage);
-        let repairs = tiering::repair_index(&copy.tablet, |_, _, _| false).expect("a map is always readable");
-        repairs.iter().for_each(|effect| copy.tablet.apply(effect));
-        assert_eq!((copy.check(), ask(&mut copy, "KEYS *").split(' ').count()), (Ok(()), 1_501), "{damage:?}");
-    }
-    // Beside an exact summary, the local row is the older one.
-    let (key, value) = rows(&hot, Family::Meta).into_iter().find(|(key, _)| key.ends_with(b"77")).expect("it was written");
-    shard.tablet.apply(&Effect::Put { family: Family::Meta, key: key.clone(), value });
-    let repairs = tiering::repair_index(&shard.tablet, |family, _, _| family == Family::Data).expect("a map is always readable");
-    assert_eq!(repairs[0], Effect::Delete { family: Family::Meta, key });
-    shard.tablet.apply(&Effect::Delete { family: Family::Meta, key: Keyspace::of(shard.facts.slots).meta_key(b"set") });
-    tiering::repair_index(&shard.tablet, |_, _, _| true)
-        .expect("a map is always readable")
-        .iter()
-        .for_each(|effect| shard.tablet.apply(effect));
-    assert!(rows(&shard.tablet, Family::Data).iter().all(|(key, _)| matches!(slab::split_index_key(key), Some((Family::Meta, _)))));
 }
 
 #[test]

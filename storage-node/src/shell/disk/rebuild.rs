@@ -60,13 +60,13 @@ impl Rebuild<'_> {
         let mut applied = stored.unwrap_or(Applied { index: self.base.0, term: self.base.1, ..Applied::default() });
         let tablet = if found.is_some_and(|found| found.damage.is_none()) {
             let tablet = self.link(&old.path(shard, generation), new)?;
-            self.replay(&*tablet, applied.index + 1, &TabletFamily::CONTENT, &mut applied)?;
+            self.replay(&*tablet, applied.index + 1, &within(&TabletFamily::CONTENT), &mut applied)?;
             tablet
         } else {
             tracing::info!(%shard, "copying what can be read of the damaged tablet");
             let original = stored.map(|_| old.inspect(shard, generation)).transpose()?.map(|(tablet, _)| tablet);
             let tablet = new.create(shard, FIRST_GENERATION)?;
-            self.copy(&old.remains(shard, generation, original, self.scratch)?, &*tablet, &mut applied)?;
+            self.copy(&old.remains(shard, generation, original, self.scratch)?, &*tablet, new, &mut applied)?;
             tablet
         };
         if self.tie == BucketTie::Lost {
@@ -91,12 +91,12 @@ impl Rebuild<'_> {
         new.build(self.descriptor.shard, FIRST_GENERATION, &files.map_err(EngineError::at("cannot list a tablet", old))?, None)
     }
 
-    /// Applies to some families what the entries from an index on do to them. Returns the time of the first.
+    /// Writes what `select` makes of each change of the entries from an index on. Returns the time of the first.
     fn replay(
         &self,
         tablet: &dyn Tablet,
         mut next: u64,
-        families: &[TabletFamily],
+        select: &dyn Fn(TabletChange) -> Vec<TabletChange>,
         applied: &mut Applied,
     ) -> Result<Option<Hlc>, EngineError> {
         let mut first = None;
@@ -111,15 +111,12 @@ impl Rebuild<'_> {
                     commands.effects.into_iter().for_each(|effect| apply_effect(effect, &mut changes, &mut applied.counts));
                 }
             }
-            changes.retain(|(TabletChange::Put(family, ..) | TabletChange::Delete(family, _) | TabletChange::DeleteRange(family, ..))| {
-                families.contains(family)
-            });
-            tablet.write(changes)?;
+            tablet.write(changes.into_iter().flat_map(select).collect())?;
         }
         Ok(first)
     }
 
-    fn copy(&self, remains: &TabletRemains, tablet: &dyn Tablet, applied: &mut Applied) -> Result<(), EngineError> {
+    fn copy(&self, remains: &TabletRemains, tablet: &dyn Tablet, new: &RocksTabletStore, applied: &mut Applied) -> Result<(), EngineError> {
         let copy_rows = |family, from: &[u8], to: &[u8]| {
             let mut written = Ok(());
             remains.read(family, from, to, &mut |key, value| {
@@ -131,12 +128,12 @@ impl Rebuild<'_> {
         };
         let keys = [TabletFamily::Meta, TabletFamily::Due];
         keys.into_iter().try_for_each(|family| copy_rows(family, &[], END))?;
-        let logged_since = self.replay(tablet, self.row.start, &keys, applied)?;
+        let logged_since = self.replay(tablet, self.row.start, &within(&keys), applied)?;
         // Key by key, so that the elements of lost keys stay behind.
         each_record(tablet, |key, record| elements(key, record).map_or(Ok(()), |(from, to)| copy_rows(TabletFamily::Data, &from, &to)))?;
         copy_rows(TabletFamily::Data, slab::INDEX_BEGIN, slab::INDEX_END)?;
-        self.replay(tablet, self.row.start, &[TabletFamily::Data], applied)?;
-        repair_index(remains, tablet)?;
+        self.replay(tablet, self.row.start, &elements_and_index, applied)?;
+        self.repair_index(remains, tablet, new)?;
 
         let (mut counts, mut removed) = (AllCounts::NONE, 0_u64);
         for database in 0..DATABASES {
@@ -170,6 +167,70 @@ impl Rebuild<'_> {
         applied.counts = counts;
         Ok(())
     }
+
+    fn repair_index(&self, remains: &TabletRemains, tablet: &dyn Tablet, new: &RocksTabletStore) -> Result<(), EngineError> {
+        let mut has_index = false;
+        tablet.scan(TabletFamily::Data, slab::INDEX_BEGIN, slab::INDEX_END, &mut |_, _| {
+            has_index = true;
+            ControlFlow::Break(())
+        })?;
+        if !has_index {
+            return Ok(());
+        }
+        // The keys of a long log do not fit into memory.
+        let logged = new.create(self.descriptor.shard, FIRST_GENERATION + 1)?;
+        self.replay(&*logged, self.row.start, &key_alone, &mut Applied::default())?;
+        let is_sound = |family, key: &[u8], value: &[u8]| {
+            let (family, mut is_same) = (if family == Family::Meta { TabletFamily::Meta } else { TabletFamily::Data }, false);
+            remains.read(family, key, &[key, &[0]].concat(), &mut |_, found| is_same = found == value) && is_same
+        };
+        for is_sound in [&is_sound as &tiering::IsSound<'_>, &|_, _, _| true] {
+            let effects = tiering::repair_index(&ViewReader(tablet.snapshot()), &ViewReader(logged.snapshot()), is_sound);
+            let (mut changes, mut counts) = (Vec::new(), AllCounts::NONE);
+            for effect in effects.map_err(EngineError::failed("cannot read a summary"))? {
+                apply_effect(effect, &mut changes, &mut counts);
+            }
+            let removed = changes.iter().filter(|change| matches!(change, TabletChange::Delete(..))).count();
+            if removed > 0 {
+                tracing::warn!(
+                    removed,
+                    "removed outdated rows, and slabs of cold rows that are outdated or have lost their segment or key"
+                );
+            }
+            tablet.write(changes)?;
+        }
+        drop(logged);
+        new.forget_after(self.descriptor.shard, FIRST_GENERATION)
+    }
+}
+
+/// Selects the changes of some families.
+fn within(families: &[TabletFamily]) -> impl Fn(TabletChange) -> Vec<TabletChange> {
+    |change| {
+        let (TabletChange::Put(family, ..) | TabletChange::Delete(family, _) | TabletChange::DeleteRange(family, ..)) = &change;
+        Vec::from_iter(families.contains(family).then_some(change))
+    }
+}
+
+/// Selects the changes of the data family. A range delete also covers its summaries: the log deletes none that had gone before, and the copy may
+/// have those.
+fn elements_and_index(change: TabletChange) -> Vec<TabletChange> {
+    let summaries =
+        |family, from, to| TabletChange::DeleteRange(TabletFamily::Data, slab::index_key(family, from), slab::index_key(family, to));
+    let covered = match &change {
+        TabletChange::DeleteRange(TabletFamily::Meta, from, to) => Some(summaries(Family::Meta, from, to)),
+        TabletChange::DeleteRange(TabletFamily::Data, from, to) => Some(summaries(Family::Data, from, to)),
+        _ => None,
+    };
+    covered.into_iter().chain(within(&[TabletFamily::Data])(change)).collect()
+}
+
+/// Turns the put or delete of a row into a put of its key.
+fn key_alone(change: TabletChange) -> Vec<TabletChange> {
+    match change {
+        TabletChange::Put(family, key, _) | TabletChange::Delete(family, key) => vec![TabletChange::Put(family, key, Bytes::new())],
+        TabletChange::DeleteRange(..) => Vec::new(),
+    }
 }
 
 /// Removes the keys that live in slabs. Without their bucket, nobody could read, write or delete them, and no scan could pass them.
@@ -180,25 +241,6 @@ fn drop_cold_keys(tablet: &dyn Tablet, counts: &mut AllCounts) -> Result<(), Eng
     }
     let [from, to] = [0, DATABASES].map(|database| slab::index_key(Family::Meta, &[database]));
     tablet.write(vec![TabletChange::DeleteRange(TabletFamily::Data, from, to)])
-}
-
-fn repair_index(remains: &TabletRemains, tablet: &dyn Tablet) -> Result<(), EngineError> {
-    for is_first in [true, false] {
-        let is_exact = |family, from: &[u8], to: &[u8]| {
-            !is_first
-                || remains.read(if family == Family::Meta { TabletFamily::Meta } else { TabletFamily::Data }, from, to, &mut |_, _| {})
-        };
-        let effects =
-            tiering::repair_index(&ViewReader(tablet.snapshot()), is_exact).map_err(EngineError::failed("cannot read a summary"))?;
-        let (mut changes, mut counts) = (Vec::new(), AllCounts::NONE);
-        effects.into_iter().for_each(|effect| apply_effect(effect, &mut changes, &mut counts));
-        let removed = changes.iter().filter(|change| matches!(change, TabletChange::Delete(..))).count();
-        if removed > 0 {
-            tracing::warn!(removed, "removed outdated rows, and slabs of cold rows that are outdated or have lost their segment or key");
-        }
-        tablet.write(changes)?;
-    }
-    Ok(())
 }
 
 /// Visits the keys of clients, as they were before the first visit.
@@ -238,4 +280,21 @@ fn has_all_elements(tablet: &dyn Tablet, record: &Record, from: &[u8], to: &[u8]
         Body::Chunks(chunks) => rows == chunks.count(),
         Body::Collection(collection) => rows == collection.records(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strata_engine::tablet::MemoryTablet;
+
+    #[test]
+    fn a_logged_range_delete_takes_the_summaries_that_a_copy_has_brought_back() {
+        for (family, in_tablet) in [(Family::Meta, TabletFamily::Meta), (Family::Data, TabletFamily::Data)] {
+            let (tablet, keys) = (MemoryTablet::default(), [[0, 1], [0, 2], [0, 3]].map(|key| slab::index_key(family, &key)));
+            let mut changes = Vec::from(keys.clone().map(|key| TabletChange::Put(TabletFamily::Data, key, "summary".into())));
+            changes.extend(elements_and_index(TabletChange::DeleteRange(in_tablet, vec![0, 2].into(), vec![0, 3].into())));
+            tablet.write(changes).expect("it is written");
+            assert_eq!(keys.map(|key| tablet.get(TabletFamily::Data, &key).expect("it is read").is_some()), [true, false, true]);
+        }
+    }
 }

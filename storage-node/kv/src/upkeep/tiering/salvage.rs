@@ -13,27 +13,20 @@ use bytes::Bytes;
 use std::{collections::BTreeSet, ops::ControlFlow};
 use strata_base::Hlc;
 
+/// Whether the copy's row, given by family, key and value, was read without damage.
+pub type IsSound<'a> = dyn Fn(Family, &[u8], &[u8]) -> bool + 'a;
+
 /// The effects after which each row lives in one place, and each summary has its segment, its owner and its markers.
 ///
-/// `is_exact` says whether a range was copied without damage. Elsewhere a local row that matches a fingerprint is taken for a second
-/// version of that row. If the summary is exact, the local row is the older one, and otherwise the newer. A record that is deleted for
-/// this may have owned summaries, which a second call finds.
-pub fn repair_index(tablet: &dyn Read, is_exact: impl Fn(Family, &[u8], &[u8]) -> bool) -> Result<Vec<Effect>, ReadError> {
+/// `logged` has a row for each key that the replayed log puts or deletes. Those keys are current, and so are sound rows. A row that is
+/// deleted for being outdated may have owned summaries, which a second call finds.
+pub fn repair_index(tablet: &dyn Read, logged: &dyn Read, is_sound: &IsSound<'_>) -> Result<Vec<Effect>, ReadError> {
     let (dropped, owners) = (outdated_summaries(tablet)?, owners_of_summaries(tablet)?);
     let (mut effects, mut marked, mut has_slabs, mut result) = (Vec::new(), BTreeSet::new(), false, Ok(()));
     index::scan_all(tablet, &mut |mut summary| {
         let (key, before, owner) = (summary.key(), summary.live_rows(), owner_of(&summary));
-        let (family, is_current) = (summary.family, is_exact(Family::Data, &key, &slab::after(&key)));
-        let is_sound = is_current && is_exact(family, &summary.first, &summary.end());
-        if !is_sound && !dropped.contains(&key) {
-            result = tablet.scan(family, &summary.first.clone(), &summary.end(), &mut |local, _| {
-                if !is_current {
-                    summary.forget_key(local);
-                } else if summary.may_hold(local) {
-                    effects.push(Effect::Delete { family, key: Bytes::copy_from_slice(local) });
-                }
-                ControlFlow::Continue(())
-            });
+        if !dropped.contains(&key) {
+            result = remove_doubles(&mut summary, [tablet, logged], is_sound).map(|deletes| effects.extend(deletes));
         }
         if dropped.contains(&key) || summary.live_rows() == 0 || owner.is_some_and(|owner| !owners.contains(&owner)) {
             effects.push(Effect::Delete { family: Family::Data, key });
@@ -54,6 +47,33 @@ pub fn repair_index(tablet: &dyn Read, is_exact: impl Fn(Family, &[u8], &[u8]) -
     effects.extend(marked.into_iter().map(|key| Effect::Put { family: Family::Data, key, value: Bytes::new() }));
     effects.extend(has_slabs.then(|| Effect::Put { family: Family::Meta, key: slab::SHARD_MARKER.into(), value: Bytes::new() }));
     Ok(effects)
+}
+
+/// Decides where each row lives that matches a fingerprint of the summary. Returns the deletes of local rows.
+fn remove_doubles(summary: &mut Summary, [tablet, logged]: [&dyn Read; 2], is_sound: &IsSound<'_>) -> Result<Vec<Effect>, ReadError> {
+    let is_current =
+        |family, key: &[u8], value: &[u8]| Ok::<_, ReadError>(logged.get(family, key)?.is_some() || is_sound(family, key, value));
+    let matches_in = |rows: &dyn Read, summary: &Summary| {
+        let mut matches = Vec::new();
+        let scanned = rows.scan(summary.family, &summary.first, &summary.end(), &mut |key, value| {
+            matches.extend(summary.may_hold(key).then(|| (Bytes::copy_from_slice(key), value.to_vec())));
+            ControlFlow::Continue(())
+        });
+        scanned.map(|()| matches)
+    };
+    let (local, mut deletes) = (matches_in(tablet, summary)?, Vec::new());
+    if is_current(Family::Data, &summary.key(), &summary.encode())? {
+        // A current row only shares its fingerprint with another one. Any other is taken for the version that has moved.
+        for (key, value) in local {
+            if !is_current(summary.family, &key, &value)? {
+                deletes.push(Effect::Delete { family: summary.family, key });
+            }
+        }
+    } else {
+        // The summary may be from before these rows came home. Those that the log has deleted since must not come back.
+        local.into_iter().chain(matches_in(logged, summary)?).for_each(|(key, _)| summary.forget_key(&key));
+    }
+    Ok(deletes)
 }
 
 fn owner_of(summary: &Summary) -> Option<Prefix> {
