@@ -1,5 +1,6 @@
 //! A disk that clients fill: what grows data is refused by name, everything else goes on, and nothing is lost.
 
+mod restore;
 mod way_out;
 
 use fastrand::Rng;

@@ -63,7 +63,10 @@ pub enum FilesWork {
         attempt: u64,
     },
     /// Say which fetched files are whole. Comes back as [`FilesDone::Found`].
-    FindFetched,
+    FindFetched {
+        /// The shards that will be built anew. The tablets that an earlier attempt has left of them go, to make room.
+        shards: Vec<ShardId>,
+    },
     /// Write a part of a fetched file. Comes back as [`FilesDone::FetchedWritten`].
     WriteFetched {
         /// Which file.

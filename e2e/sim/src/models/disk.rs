@@ -211,7 +211,7 @@ impl Disk {
                 files.checkpoints.remove(&(shard, attempt));
                 return None;
             }
-            FilesWork::FindFetched => FilesDone::Found(files.fetched.keys().copied().collect()),
+            FilesWork::FindFetched { .. } => FilesDone::Found(files.fetched.keys().copied().collect()),
             FilesWork::WriteFetched { object, offset, bytes } => {
                 files.parts.entry(object).or_default().insert(offset, bytes);
                 FilesDone::FetchedWritten { object, offset, result: Ok(()) }

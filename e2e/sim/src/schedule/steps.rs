@@ -121,7 +121,7 @@ impl Step {
             FilesWork::Seal { .. } => Step::Seal,
             FilesWork::ClearFetched => Step::ClearFetched,
             FilesWork::ReadCheckpoint { .. }
-            | FilesWork::FindFetched
+            | FilesWork::FindFetched { .. }
             | FilesWork::Census { .. }
             | FilesWork::CountForeign { .. }
             | FilesWork::Digest { .. }

@@ -10,6 +10,7 @@
 //! - Nothing is served before an order names it, so a restore that fails shows nothing partial.
 //! - A store that fails is asked again for ever. A damaged or missing object ends the restore with its key; the same order begins it anew.
 //! - Files that were fetched whole are kept by the ids of their objects until all shards are created: interrupted, it does not fetch them twice.
+//!   On a disk that is nearly full they go once all tablets are built, since they would keep the space that compactions free.
 //! - A shard that has lost all replicas is fetched likewise, with itself as its origin.
 //! - An attach-first restore leaves large files in the bucket, for [`super::backfill`].
 
@@ -76,6 +77,8 @@ pub(crate) struct Restore {
     tablets: BTreeMap<ShardId, (Arc<dyn Tablet>, Applied)>,
     /// Where the values of each lie that are in the bucket, by the parent's ids.
     origins: BTreeMap<ShardId, Origins>,
+    /// Whether the fetched files were removed to make room.
+    is_cleared: bool,
     /// What reached its cut and is durable, by the new ids.
     sealed: BTreeSet<ShardId>,
     /// What was created since, by the new ids.
@@ -154,6 +157,7 @@ impl Archiver {
             held: BTreeMap::new(),
             tablets: BTreeMap::new(),
             origins: BTreeMap::new(),
+            is_cleared: false,
             sealed: BTreeSet::new(),
             created: BTreeSet::new(),
             order,
@@ -193,8 +197,19 @@ impl Archiver {
         restore.overtaken_ms.is_some_and(|since_ms| now_ms >= since_ms + OVERTAKEN_MILLIS)
     }
 
+    fn make_room<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        let is_built = |restore: &Restore| restore.wanted.keys().all(|parent| restore.tablets.contains_key(parent));
+        if let Some(restore) = self.restore.as_mut().filter(|restore| !restore.is_cleared && is_built(restore))
+            && (cx.node.is_nearly_full() || cx.node.has_less_than(2 * cx.node.disk.reserve_bytes))
+        {
+            restore.is_cleared = true;
+            cx.env.effects.push(Effect::Files(FilesWork::ClearFetched));
+        }
+    }
+
     /// Time for a restore under way.
     pub(super) fn run_restore<T>(&mut self, cx: &mut ArchiveContext<'_, T>) {
+        self.make_room(cx);
         let is_overtaken = self.is_overtaken(&cx.view());
         let Some(restore) = self.restore.as_ref().filter(|restore| restore.reserving_version.is_none()) else { return };
         let is_back = restore
@@ -228,7 +243,8 @@ impl Archiver {
             Some(Ok(plan)) => {
                 restore.planner = None;
                 restore.plan = Some(plan);
-                cx.env.effects.push(Effect::Files(FilesWork::FindFetched));
+                let shards = restore.wanted.values().map(|wanted| wanted.shard).collect();
+                cx.env.effects.push(Effect::Files(FilesWork::FindFetched { shards }));
             }
             Some(Err(error)) => {
                 restore.planner = None;

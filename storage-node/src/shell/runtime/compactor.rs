@@ -1,6 +1,9 @@
 //! The thread that starts the compactions which RocksDB would not start by itself: on a full disk, of tombstones, and of files with whole Bloom filters.
 
-use super::{clock::SystemClock, resources::disk_bytes};
+use super::{
+    clock::SystemClock,
+    resources::{disk_bytes, free_bytes},
+};
 use crate::limits;
 use std::{
     path::{Path, PathBuf},
@@ -44,9 +47,7 @@ fn reclaim(tablets: &RocksTabletStore, measure: &dyn Fn() -> DiskSpace, clock: S
 }
 
 fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, reserve_bytes: u64, clock: SystemClock) {
-    // A disk that cannot be measured counts as empty, as it does for the host.
-    let free_bytes = || disk_bytes(data_dir).filter(|(total, _)| *total > 0).map_or(u64::MAX, |(_, free)| free);
-    let measure = || DiskSpace { free_bytes: free_bytes(), reserve_bytes };
+    let measure = || DiskSpace { free_bytes: free_bytes(data_dir), reserve_bytes };
     let (mut flush_due_ms, mut disowned_due_ms, mut is_reclaiming) = (0, 0, false);
     let mut tombstones_due_ms = clock.monotonic_ms() + limits::TOMBSTONE_LOOK_MILLIS;
     loop {

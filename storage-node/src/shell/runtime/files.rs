@@ -11,6 +11,7 @@ mod replay_pool;
 mod replayer;
 
 pub use replay_pool::ReplayPool;
+pub use replayer::ReplayDisk;
 
 use super::{rate_limit::Pace, threads::HostHandle};
 use crate::{
@@ -91,9 +92,11 @@ impl FilesWorker {
                 let _ = fs::remove_dir_all(self.checkpoint_folder(shard, attempt));
                 return None;
             }
-            FilesWork::FindFetched => {
+            FilesWork::FindFetched { shards } => {
                 // The host takes every later result for one of the new restore.
                 self.replays.drain();
+                // What cannot be removed now fails the build.
+                shards.into_iter().for_each(|shard| drop(self.tablets.retain(shard, Some(FIRST_GENERATION + 1))));
                 FilesDone::Found(self.find_fetched())
             }
             FilesWork::WriteFetched { object, offset, bytes } => {

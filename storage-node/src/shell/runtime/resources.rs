@@ -79,6 +79,11 @@ pub fn disk_bytes(folder: &Path) -> Option<(u64, u64)> {
     Some(((used + disk.f_bavail) * disk.f_frsize, disk.f_bavail * disk.f_frsize))
 }
 
+/// The free space of a folder's disk. One that cannot be measured counts as empty, as it does for the host.
+pub fn free_bytes(folder: &Path) -> u64 {
+    disk_bytes(folder).filter(|(total, _)| *total > 0).map_or(u64::MAX, |(_, free)| free)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

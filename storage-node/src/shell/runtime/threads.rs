@@ -91,7 +91,9 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
         (Duration::from_millis(settings.tick_millis), around.clock, around.fatal.clone(), around.data_dir.clone());
     let (log, tablets, store) = (stores.log.clone(), stores.tablets.clone(), stores.identity.store);
     let memory = settings.memory.clone();
-    let replays = ReplayPool::start(settings.tier.as_ref().map_or(1, |tier| tier.replay_threads), memory.clone(), &fatal);
+    let (folder, reserve_bytes) = (data_dir.clone(), settings.disk_reserve_bytes);
+    let disk = super::files::ReplayDisk { free_bytes: Box::new(move || super::resources::free_bytes(&folder)), reserve_bytes };
+    let replays = ReplayPool::start(settings.tier.as_ref().map_or(1, |tier| tier.replay_threads), memory.clone(), disk, &fatal);
     let host = Host::new(settings, stores, clock.now())?;
     let segments = bucket.map(|(objects, layout)| Segments::new(objects, layout, memory.clone(), host.cold_reads()));
     let inboxes = Arc::new(Inboxes::new(host.placement()));
