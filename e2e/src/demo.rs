@@ -14,6 +14,7 @@ mod declare;
 mod farewell;
 pub mod ground;
 mod grow;
+mod history;
 mod lag;
 mod leader;
 pub mod load;
@@ -41,6 +42,13 @@ pub struct Wish {
     pub lab: String,
     /// Whether the cluster has an archive. Without one the story ends where the bucket is needed.
     pub has_archive: bool,
+}
+
+impl Wish {
+    /// Whether each volume is a small file system, which the data outgrows. Otherwise it is a folder.
+    fn has_small_volumes(&self) -> bool {
+        self.has_archive && std::path::Path::new("/dev/loop-control").exists()
+    }
 }
 
 /// What the last line says.
@@ -82,8 +90,10 @@ async fn play(stage: &mut Stage, wish: &Wish) -> Result<Figures, Stopped> {
     let packages = stage.step("packages", "finds the package index of Debian's main", packages::find()).await?;
     let model = stage.step("load", "loads it through a Redis Cluster client", load::load(&cluster, packages)).await?;
     stage.step("backup", "takes a KVBackup", backup::take(&cluster, wish)).await?;
-    let freeze = cold::freeze(&cluster, &manifest, &model, wish);
+    let freeze = cold::freeze(&lab, &cluster, &manifest, &model, wish);
     let manifest = stage.step("freeze", "adds tiering to the manifest: values unused for a minute move to the bucket", freeze).await?;
+    let outgrow = history::write(&cluster, &manifest, wish);
+    let manifest = stage.step("outgrow", "adds tiering.rows, and writes more old messages than all volumes hold", outgrow).await?;
     let writer = stage.step("write", "goes on writing, with a log of what was acknowledged", writer::start(&cluster)).await?;
 
     figures.failover_seconds = stage.step("kill-leader", "kills the pod that leads most shards", leader::kill(&lab, &cluster)).await?;
@@ -104,6 +114,7 @@ async fn play(stage: &mut Stage, wish: &Wish) -> Result<Figures, Stopped> {
 
     figures.restore_seconds = stage.step("restore", "applies the same manifest again", restore::again(&cluster, &grown.manifest)).await?;
     stage.step("read-cold", "reads values that were cold when the cluster was lost", cold::after_restore(&cluster, &model)).await?;
+    stage.step("read-history", "reads old messages of each conversation", history::read_back(&cluster, wish)).await?;
     let found =
         stage.step("compare", "compares all data with what was acknowledged", comparison::run(&cluster, &model, &acks, &known)).await?;
     figures.keys = found.keys;

@@ -25,12 +25,13 @@ fn main() -> Result<ExitCode, Failure> {
     let arguments = Arguments::parse();
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let is_well = runtime.map_err(Failure::of("start a runtime"))?.block_on(async {
+        let wish = Wish { lab: arguments.lab.clone(), has_archive: !arguments.without_archive };
         if arguments.inside {
-            return story(&Wish { lab: arguments.lab, has_archive: !arguments.without_archive }).await;
+            return story(&wish).await;
         }
         let mut inside = vec!["--inside".to_owned(), "--lab".to_owned(), arguments.lab.clone()];
         inside.extend(arguments.without_archive.then(|| "--without-archive".to_owned()));
-        ground::begin(&arguments.lab, &inside).await
+        ground::begin(&wish, &inside).await
     });
     Ok(if is_well { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -12,13 +12,15 @@ use crate::{
     failure::Failure,
     harness::{
         folder::bytes_below,
-        kubernetes::cluster::{Cluster, is_whole},
+        kubernetes::{
+            cluster::{Cluster, is_whole},
+            lab::Lab,
+        },
         wait,
     },
 };
 use std::{
     cmp::Reverse,
-    path::Path,
     time::{Duration, Instant},
 };
 use strata_crds::KVClusterStatus;
@@ -36,12 +38,14 @@ const INLINE_BYTES_MAX: usize = 512;
 const READ_BACK: usize = 100;
 
 /// Adds `spec.tiering` to the manifest, applies it, and waits until the volumes have shrunk. Gives the new manifest.
-pub async fn freeze(cluster: &Cluster, manifest: &str, model: &Model, wish: &Wish) -> Done<String> {
+pub async fn freeze(lab: &Lab, cluster: &Cluster, manifest: &str, model: &Model, wish: &Wish) -> Done<String> {
     if !wish.has_archive {
         return Ok((manifest.to_owned(), "left out: the cluster has no archive".to_owned()));
     }
     let volumes = cluster.kube.kubectl(&["get", "persistentvolumes", "--output", "jsonpath={.items[*].spec.local.path}"]).await?;
-    let tablets = || volumes.split_whitespace().map(|volume| bytes_below(Path::new(volume), "/tablets/")).sum::<u64>();
+    let root = lab.root().await?;
+    let tablets =
+        || volumes.split_whitespace().map(|volume| bytes_below(&root.join(volume.trim_start_matches('/')), "/tablets/")).sum::<u64>();
     let bucket = ground::folder(&wish.lab)?;
     let show = |when: &str| {
         let (tablets, all, cold) = (tablets() >> 20, bytes_below(&bucket, "") >> 20, bytes_below(&bucket, "/seg/") >> 20);

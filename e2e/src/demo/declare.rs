@@ -1,6 +1,6 @@
 //! The manifests of `crds/examples/`, with this machine's S3 server in place of the example's.
 
-use super::{Wish, stage::Done};
+use super::{Wish, ground::VOLUME_MIB, stage::Done};
 use crate::{
     failure::Failure,
     harness::kubernetes::{
@@ -30,6 +30,10 @@ pub async fn first(cluster: &Cluster, endpoint: &str, wish: &Wish) -> Done<Strin
     let mut manifest = sharing_machines(&example("cluster.yaml")?)?;
     // With the default delay, values would turn cold during the rollout that adds tiering, before the volumes are first measured.
     manifest = with(&manifest, "\n  storage:\n", &format!("\n{NO_DNS_DELAY}  storage:\n"))?;
+    if wish.has_small_volumes() {
+        manifest = with(&manifest, "    size: 20Gi\n", &format!("    size: {VOLUME_MIB}Mi\n  limits:\n    diskReserve: 16Mi\n"))?;
+        manifest = with(&manifest, "\n  archive:\n", "\n  archive:\n    retention: 168h\n")?;
+    }
     if wish.has_archive {
         let store = with(&example("object-store.yaml")?, "https://s3.example.com", endpoint)?;
         let store = with(&store, "accessKeyID: replace-me", &format!("accessKeyID: {ACCESS_KEY}"))?;

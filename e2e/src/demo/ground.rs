@@ -1,6 +1,9 @@
 //! What the story stands on: a Kubernetes, an S3 server, images, the operator.
 
-use super::stage::{Done, Stopped, tell, tell_failure};
+use super::{
+    Wish,
+    stage::{Done, Stopped, tell, tell_failure},
+};
 use crate::{
     failure::Failure,
     harness::kubernetes::{
@@ -14,6 +17,9 @@ use std::path::PathBuf;
 /// The bucket of `crds/examples/object-store.yaml`.
 const BUCKET: &str = "strata";
 
+/// The size of a small volume.
+pub(super) const VOLUME_MIB: u64 = 160;
+
 /// Where the demo's bucket lies on this machine: a plain folder.
 pub(super) fn folder(lab: &str) -> Result<PathBuf, Failure> {
     let cache = match (std::env::var_os("STRATA_CACHE"), std::env::var_os("HOME")) {
@@ -25,24 +31,25 @@ pub(super) fn folder(lab: &str) -> Result<PathBuf, Failure> {
 }
 
 /// Brings a lab up and has `arguments` of this program played within it. False if anything failed. The lab stays.
-pub async fn begin(name: &str, arguments: &[String]) -> bool {
+pub async fn begin(wish: &Wish, arguments: &[String]) -> bool {
     tell(" 0. lab: starts a Kubernetes of three nodes in three zones on this machine (gets its programs first, once)");
-    match raise(name, arguments).await {
+    match raise(wish, arguments).await {
         Ok(is_well) => is_well,
         Err(failure) => {
-            tell_failure(&Stopped::at("lab", failure), name);
+            tell_failure(&Stopped::at("lab", failure), &wish.lab);
             false
         }
     }
 }
 
-async fn raise(name: &str, arguments: &[String]) -> Result<bool, Failure> {
+async fn raise(wish: &Wish, arguments: &[String]) -> Result<bool, Failure> {
+    let name = &wish.lab;
     Lab::of(name).down().await?;
     let folder = folder(name)?;
     if folder.exists() {
         std::fs::remove_dir_all(&folder).map_err(Failure::of(format!("remove {}", folder.display())))?;
     }
-    let (lab, seconds) = Lab::up(name, Lifetime::UntilEnded).await?;
+    let (lab, seconds) = Lab::up_with_disks(name, Lifetime::UntilEnded, wish.has_small_volumes().then_some(VOLUME_MIB)).await?;
     tell(&format!("    {seconds:.1} s: its nodes are Ready"));
     Ok(lab.enter(arguments)?.success())
 }

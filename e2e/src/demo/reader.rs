@@ -10,8 +10,8 @@ use futures_util::{StreamExt, stream};
 use redis::{Value, from_redis_value};
 use std::{collections::BTreeMap, time::Duration};
 
-/// Reads under way.
-const UNDER_WAY: usize = 256;
+/// Reads under way. Each may wait for the bucket.
+const UNDER_WAY: usize = 64;
 
 /// For how long a read that failed is tried again: a read has no effect.
 const READ_DEADLINE: Duration = Duration::from_secs(60);

@@ -48,9 +48,15 @@ impl Lab {
 
     /// Starts a lab and waits until its nodes are Ready; gives it with the seconds that took.
     pub async fn up(name: &str, lifetime: Lifetime) -> Result<(Lab, f64), Failure> {
+        Lab::up_with_disks(name, lifetime, None).await
+    }
+
+    /// Likewise. With `disk_mib`, each disk is a file system of that size, and not a folder.
+    pub async fn up_with_disks(name: &str, lifetime: Lifetime, disk_mib: Option<u64>) -> Result<(Lab, f64), Failure> {
         Lab::build().await?;
-        let owner = std::process::id().to_string();
+        let (owner, disk_size) = (std::process::id().to_string(), disk_mib.map(|mib| format!("{mib}M")));
         let mut arguments = vec!["up", name];
+        arguments.extend(disk_size.iter().flat_map(|size| ["--disk-size", size]));
         if lifetime == Lifetime::OfThisProcess {
             arguments.extend(["--owner", &owner]);
         }
@@ -69,6 +75,13 @@ impl Lab {
     /// Its name.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// The root of its file systems, as this machine sees it. Small disks are mounted only there.
+    pub async fn root(&self) -> Result<PathBuf, Failure> {
+        let said = lab(&["status", &self.name], UP_DEADLINE).await?;
+        let process = said.lines().find_map(|line| line.strip_prefix("process="));
+        process.map(|process| format!("/proc/{process}/root").into()).ok_or_else(|| Failure::broken(format!("lab status says {said:?}")))
     }
 
     /// Runs this very program again within the lab's network, and waits for its end.
