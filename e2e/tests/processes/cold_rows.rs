@@ -184,6 +184,19 @@ fn a_bucket_that_is_down_or_lacks_an_object_never_says_no_such_key() -> Result<(
 }
 
 #[test]
+fn a_read_that_is_late_by_its_fetches_does_not_blame_its_shard() -> Result<(), Failure> {
+    let options = Options { shards: 1, ..options() };
+    play_archived("a_read_that_is_late_by_its_fetches_does_not_blame_its_shard", options, async |scene, ground| {
+        let mut client = with_cold_mappings(scene).await?;
+        // Each round of requests is in time, and two are not.
+        ground.proxy.set_delay(Duration::from_millis(2_600));
+        let said = refusal(&mut client, "KEYS id:*7").await;
+        ground.proxy.set_delay(Duration::ZERO);
+        Failure::unless(said.contains("COLDUNAVAILABLE"), || format!("KEYS says {said:.200}"))
+    })
+}
+
+#[test]
 fn cold_rows_outlast_a_split_a_flush_and_the_loss_of_all_volumes() -> Result<(), Failure> {
     play_archived("cold_rows_outlast_a_split_a_flush_and_the_loss_of_all_volumes", options(), async |scene, _ground| {
         let mut client = with_cold_mappings(scene).await?;

@@ -165,6 +165,10 @@ fn perform(mut read: DiskRead<Token>, fetched: Fetched, around: &Around) {
     read.token().enter("read_disk");
     match read.perform(move || clock.monotonic_ms()) {
         DiskReadDone::Answered { token, reply } => drop(token.send(Outcome::Reply(reply))),
+        // Its time has gone to the bucket, and its shard is not busy.
+        DiskReadDone::Refused { token, why: NotDone::Deadline } if !fetched.values.is_empty() => {
+            drop(token.send(Outcome::Reply(Reply::Error(UNAVAILABLE))))
+        }
         DiskReadDone::Refused { token, why } => drop(token.send(Outcome::NotDone(why))),
         DiskReadDone::Long(read) => {
             if let Some(Err(full)) = around.walks.as_ref().map(|walks| walks.try_send(read)) {

@@ -43,7 +43,7 @@ use tracing::{Instrument, Span};
 
 /// What a client is told whose command needs a value that cannot be had.
 pub const UNAVAILABLE: ErrorReply =
-    ErrorReply::fixed("COLDUNAVAILABLE the value lies in the object store, which does not return it; nothing was changed, try again");
+    ErrorReply::fixed("COLDUNAVAILABLE the value lies in the object store, and has not come back in time; nothing was changed, try again");
 
 /// What a client is told that asks for too many of them at once.
 const TOO_MUCH: ErrorReply = ErrorReply::fixed(
