@@ -4296,6 +4296,11 @@ spec:
                     description: 'Number of rows that `tiering.rows` has moved to the bucket: small keys, elements, stream entries and chunks of strings.'
                     format: int64
                     type: integer
+                  countedShards:
+                    default: 0
+                    description: Number of shards that these figures include. A shard is missing until its current leader has counted it.
+                    format: int32
+                    type: integer
                   deadBytes:
                     default: 0
                     description: Size of deleted and overwritten values that still take up space in the bucket, in bytes. The cluster rewrites an object in the bucket when most of its values are deleted or overwritten.
@@ -4345,6 +4350,11 @@ spec:
                         format: int64
                         type: integer
                     type: object
+                  rowTables:
+                    description: The tables for which `tiering.rows` is in effect.
+                    items:
+                      type: string
+                    type: array
                 required:
                 - coldBytes
                 - coldKeys

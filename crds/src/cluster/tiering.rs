@@ -91,6 +91,12 @@ pub struct TieringStatus {
     /// `spec.tiering.coldAfter` while volumes are more than 70% full.
     #[serde(default)]
     pub cold_after: String,
+    /// Number of shards that these figures include. A shard is missing until its current leader has counted it.
+    #[serde(default)]
+    pub counted_shards: i32,
+    /// The tables for which `tiering.rows` is in effect.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub row_tables: Vec<String>,
     /// Requests to the bucket for cold data, by cause. Each node counts from its last start.
     #[serde(default)]
     pub requests: ColdRequests,

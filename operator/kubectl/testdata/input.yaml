@@ -15,7 +15,7 @@ cluster:
         - {table: carts, role: Primary}
     recovery: {earliest: "2026-02-22T12:00:00Z", latest: &now "2026-03-01T12:00:00Z", bytesAtRisk: 20480, estimatedRestoreSeconds: 75}
     tiering:
-      {coldKeys: 9000, hotKeys: 1000, coldRows: 25000, coldBytes: 4194304, hotBytes: 524288, deadBytes: 2048, coldAfter: 168h, requests: {reads: 70, writes: 6, rewrites: 5, uploads: 4}}
+      {coldKeys: 9000, hotKeys: 1000, coldRows: 25000, coldBytes: 4194304, hotBytes: 524288, deadBytes: 2048, coldAfter: 168h, countedShards: 2, rowTables: [default, ids], requests: {reads: 70, writes: 6, rewrites: 5, uploads: 4}}
     update: {done: 1, total: 3, current: orders-a-0, blockedBy: [pod orders-c-0 is not running]}
     cleanup: {heldBy: ["KVRestore staging keeps its target until 2026-03-02T09:00:00Z"], heldSince: *now, holds: [{name: west/orders, state: Expired}]}
     members:

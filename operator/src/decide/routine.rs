@@ -44,10 +44,10 @@ pub fn is_news(seen: &Observation, status: &KVClusterStatus) -> bool {
     // The id and the location can wait for the next write. An older CRD drops them, so they would be news in every pass.
     let next_location = |of: &KVClusterStatus| of.archive.as_ref().and_then(|archive| archive.next_location.clone());
     let archive = if next_location(old) == next_location(status) { old.archive.clone() } else { status.archive.clone() };
-    // So can the counts that each command may change.
+    // So can the counts that each command may change, and the other fields of tiering that an older CRD lacks.
     let tiering = status.tiering.clone().map(|now| {
-        let TieringStatus { hot_keys, cold_rows, requests, .. } = *old.tiering.as_ref().unwrap_or(&now);
-        TieringStatus { hot_keys, cold_rows, requests, ..now }
+        let TieringStatus { hot_keys, cold_rows, counted_shards, row_tables, requests, .. } = old.tiering.as_ref().unwrap_or(&now).clone();
+        TieringStatus { hot_keys, cold_rows, counted_shards, row_tables, requests, ..now }
     });
     let status =
         &KVClusterStatus { archive, tiering, mirror: if is_steady { &old.mirror } else { &status.mirror }.clone(), ..status.clone() };

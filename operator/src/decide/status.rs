@@ -88,6 +88,12 @@ fn tiering(seen: &Observation) -> Option<TieringStatus> {
         dead_bytes: sum(|_, frozen| frozen.dead_bytes),
         parent_bytes: sum(|_, frozen| frozen.elsewhere_bytes),
         cold_after: Period::of_millis(age_ms).0,
+        counted_shards: i32::try_from(shards().count()).unwrap_or(i32::MAX),
+        row_tables: tables::catalog(seen)
+            .tiered_rows
+            .iter()
+            .map(|name| if name.is_empty() { "default" } else { name }.to_owned())
+            .collect(),
         requests: strata_crds::ColdRequests {
             reads: requests(|asked| asked.reads),
             writes: requests(|asked| asked.writes),

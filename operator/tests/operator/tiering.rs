@@ -6,7 +6,10 @@ use crate::{
 };
 use strata_base::TableId;
 use strata_crds::{ClusterPhase, ErrorClass};
-use strata_operator::{decide::is_news, tables::catalog};
+use strata_operator::{
+    decide::{decide, is_news},
+    tables::catalog,
+};
 
 #[test]
 fn each_table_opts_in_for_itself_from_level_11_on() {
@@ -27,6 +30,18 @@ fn each_table_opts_in_for_itself_from_level_11_on() {
     );
     assert_eq!(declare(11, false, true), ([false, true], String::new()));
     assert_eq!(declare(11, true, false), ([true, false], String::new()));
+}
+
+#[test]
+fn the_status_says_which_tables_move_rows_and_how_many_shards_are_counted() {
+    let mut seen = serving();
+    seen.cluster.status.get_or_insert_default().phase = ClusterPhase::Running;
+    (seen.cluster.spec.feature_level, seen.cluster.spec.tiering) = (Some(11), Some(yaml("{rows: true}")));
+    (0..5).for_each(|_| pass(&mut seen));
+    let shard = seen.reports.values_mut().flat_map(|report| &mut report.shards).next().expect("a node has a shard");
+    shard.frozen = Some(strata_node_api::Frozen::default());
+    let tiering = decide(&seen).status.tiering.expect("a shard is counted");
+    assert_eq!((tiering.counted_shards, tiering.row_tables), (1, vec!["default".to_owned()]));
 }
 
 /// Each write of a status calls for a pass, and every command may change these counts.

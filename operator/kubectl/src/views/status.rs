@@ -44,6 +44,7 @@ impl View for Status {
             ("Shards", status.shards.as_ref().map(shards)),
             ("Feature level", status.feature_level.map(|level| format!("{} (supported: {})", level.current, cell(level.supported)))),
             ("Restorable", status.recovery.as_ref().map(recovery)),
+            ("Tiering", status.tiering.as_ref().map(|tiering| self::tiering(tiering, status.shards.as_ref()))),
             ("Hot data", status.tiering.as_ref().map(|tiering| format!("{}, {} keys", size(tiering.hot_bytes), tiering.hot_keys))),
             ("Cold data", status.tiering.as_ref().map(cold_data)),
             ("Cold requests", status.tiering.as_ref().map(|tiering| cold_requests(tiering.requests))),
@@ -104,12 +105,20 @@ fn recovery(recovery: &RecoveryStatus) -> String {
     format!("{earliest} to {latest}, {} not archived{estimate}", size(recovery.bytes_at_risk))
 }
 
-fn cold_data(TieringStatus { cold_bytes, cold_keys, cold_rows, dead_bytes, cold_after, .. }: &TieringStatus) -> String {
-    format!("{}, {cold_keys} keys, {cold_rows} rows, unused for {cold_after}; {} dead", size(*cold_bytes), size(*dead_bytes))
+fn tiering(TieringStatus { cold_after, row_tables, counted_shards, .. }: &TieringStatus, shards: Option<&ShardsStatus>) -> String {
+    let rows = if row_tables.is_empty() { "no rows move".to_owned() } else { format!("rows move in {}", row_tables.join(", ")) };
+    // An older operator states no count.
+    let total = shards.map(|shards| shards.total).filter(|total| (1..*total).contains(counted_shards));
+    let counted = total.map(|total| format!("; only {counted_shards} of {total} shards are counted so far"));
+    format!("cold after {cold_after}, {rows}{}", counted.unwrap_or_default())
+}
+
+fn cold_data(TieringStatus { cold_bytes, cold_keys, cold_rows, dead_bytes, .. }: &TieringStatus) -> String {
+    format!("{}, {cold_keys} keys; {cold_rows} rows in slabs; {} dead", size(*cold_bytes), size(*dead_bytes))
 }
 
 fn cold_requests(ColdRequests { reads, writes, rewrites, uploads }: ColdRequests) -> String {
-    format!("{reads} for reads, {writes} for writes, {rewrites} for rewrites, {uploads} uploads")
+    format!("{reads} for reads, {writes} for writes, {rewrites} for rewrites, {uploads} uploads, since each node started")
 }
 
 fn member(member: &MemberStatus) -> [String; 7] {
