@@ -36,12 +36,16 @@ fn each_table_opts_in_for_itself_from_level_11_on() {
 fn the_status_says_which_tables_move_rows_and_how_many_shards_are_counted() {
     let mut seen = serving();
     seen.cluster.status.get_or_insert_default().phase = ClusterPhase::Running;
-    (seen.cluster.spec.feature_level, seen.cluster.spec.tiering) = (Some(11), Some(yaml("{rows: true}")));
+    // The first catalog would wait for the rollout that `spec.tiering` begins.
+    seen.cluster.spec.feature_level = Some(11);
+    seen.cluster.spec.tables = vec![yaml("{name: ids, shards: 1, replicationFactor: 1, tiering: {rows: true}}")];
+    (0..5).for_each(|_| pass(&mut seen));
+    seen.cluster.spec.tiering = Some(yaml("{rows: true}"));
     (0..5).for_each(|_| pass(&mut seen));
     let shard = seen.reports.values_mut().flat_map(|report| &mut report.shards).next().expect("a node has a shard");
     shard.frozen = Some(strata_node_api::Frozen::default());
     let tiering = decide(&seen).status.tiering.expect("a shard is counted");
-    assert_eq!((tiering.counted_shards, tiering.row_tables), (1, vec!["default".to_owned()]));
+    assert_eq!((tiering.counted_shards, tiering.row_tables), (1, vec!["default".to_owned(), "ids".to_owned()]));
 }
 
 /// Each write of a status calls for a pass, and every command may change these counts.
