@@ -2,9 +2,10 @@
 
 use super::{
     Move, Running, play_move, relay,
-    servers::{ALL_TYPES, AWKWARD, Client, LIBRARY, ORDINARY, hold_the_same, write},
+    servers::{ALL_TYPES, AWKWARD, Client, LIBRARY, ORDINARY, hold_the_same, write_every},
 };
 use rustix::process::Signal;
+use std::time::Duration;
 use strata_e2e::{failure::Failure, harness::process::Options};
 use tokio::{net::TcpListener, task::JoinSet};
 
@@ -36,7 +37,8 @@ fn a_killed_sync_resumes_without_losing_or_doubling_a_write() -> Result<(), Fail
         kill(sync)?;
         // The target expires `saved` before it hears of this.
         redis.client.run("PERSIST saved; INCR counter; SELECT 0; DEL huge; FUNCTION DELETE answers").await?;
-        let _application = write(&[redis.port], [ORDINARY, AWKWARD].concat(), 300, scene.seed).await?;
+        // A sync is ready only within a second of its source. It copies keys again for these writes, and shares its cores with other scenarios.
+        let _application = write_every(Duration::from_millis(3), &[redis.port], [ORDINARY, AWKWARD].concat(), 300, scene.seed).await?;
         let mut sync = direct.until_ready("sync").await?;
         sync.says("resumed, ").await?;
         redis.until_commands(2_000).await?;

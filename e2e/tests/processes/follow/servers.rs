@@ -192,12 +192,23 @@ pub const AWKWARD: &[&str] = &[
 
 /// An application that sends about 3,000 of these writes a second to each server, until it is dropped.
 pub async fn write(ports: &[u16], writes: Vec<&str>, numbers: usize, seed: u64) -> Result<JoinSet<Result<(), Failure>>, Failure> {
+    write_every(Duration::from_millis(1), ports, writes, numbers, seed).await
+}
+
+/// Likewise, with three writes in each period.
+pub async fn write_every(
+    period: Duration,
+    ports: &[u16],
+    writes: Vec<&str>,
+    numbers: usize,
+    seed: u64,
+) -> Result<JoinSet<Result<(), Failure>>, Failure> {
     let mut writers = JoinSet::new();
     for &port in ports {
         let writes: Vec<String> = writes.iter().map(ToString::to_string).collect();
         let (mut client, mut rng) = (Client::connect(port).await?, fastrand::Rng::with_seed(seed));
         writers.spawn(async move {
-            let mut beat = tokio::time::interval(Duration::from_millis(1));
+            let mut beat = tokio::time::interval(period);
             beat.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
             loop {
                 beat.tick().await;
