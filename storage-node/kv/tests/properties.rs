@@ -470,6 +470,12 @@ proptest! {
                     }
                 },
             }
+            // A key without its value, or one that is too long: no shard may write anything.
+            match (name, random.below(8)) {
+                ("MSET", 0) => request.push(Bytes::from_static(b"key0")),
+                ("MSET", 1) => request.extend([Bytes::from(vec![b'k'; strata_kv::limits::KEY_BYTES_MAX + 1]), Bytes::new()]),
+                _ => {}
+            }
             hlc = cut.iter().map(|shard| shard.hlc).fold(hlc.max(whole.hlc), Hlc::max).next(1_700_000_000_000);
             let call = command::parse(request).expect("a well-formed call");
             let expected = whole.evaluate(hlc, 0, true, |view| call.evaluate(view));

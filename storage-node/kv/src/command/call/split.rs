@@ -6,7 +6,7 @@
 
 use crate::{
     ErrorReply, Reply,
-    command::{Call, Keys, Merge, Run, Split},
+    command::{Call, Keys, Merge, Run, Split, mset},
     protocol::slot,
 };
 use std::collections::BTreeMap;
@@ -26,11 +26,13 @@ impl Call {
     /// Cuts a call of [`Run::Keyed`] by shards, in the order of their first keys. `shard_of` numbers the shard of a slot.
     pub fn split(&self, shard_of: impl Fn(u16) -> usize) -> Result<Vec<Part>, ErrorReply> {
         let (Run::Keyed { split: Split::PerShard(_), .. }, true) = (self.spec.run, self.wrappers.is_empty()) else {
-            let slot = self.slot()?.unwrap_or_default();
-            let key_order = (0..self.key_positions().count()).collect();
-            return Ok(vec![Part { shard: shard_of(slot), call: self.clone(), key_order }]);
+            return Ok(self.whole_for(shard_of(self.slot()?.unwrap_or_default())));
         };
         let Keys { first, step, .. } = self.spec.keys;
+        // Cut up, the sound parts of a malformed MSET would be written, and the reply would be an error.
+        if step > 1 && mset::pairs(&self.arguments, self.spec.name).is_err() {
+            return Ok(self.whole_for(shard_of(slot::slot_of(&self.arguments[first]))));
+        }
         let mut parts: Vec<Part> = Vec::new();
         let mut place_of = BTreeMap::new();
         for (index, position) in self.key_positions().enumerate() {
@@ -40,12 +42,14 @@ impl Call {
                 parts.push(Part { shard, call, key_order: Vec::new() });
                 parts.len() - 1
             });
-            // A key, and what belongs to it. The last pair may lack its value: each part then answers what the whole would.
-            let end = (position + step).min(self.arguments.len());
-            parts[place].call.arguments.extend_from_slice(&self.arguments[position..end]);
+            parts[place].call.arguments.extend_from_slice(&self.arguments[position..position + step]);
             parts[place].key_order.push(index);
         }
         Ok(parts)
+    }
+
+    fn whole_for(&self, shard: usize) -> Vec<Part> {
+        vec![Part { shard, call: self.clone(), key_order: (0..self.key_positions().count()).collect() }]
     }
 
     /// Makes one reply of the parts' replies, each with its part's key order (empty for a call of [`Run::EveryShard`], whose parts are whole
