@@ -8,6 +8,7 @@ mod clients;
 mod disk;
 mod follow;
 mod integrity;
+mod intents;
 mod load;
 mod log;
 mod peer;
@@ -37,6 +38,7 @@ pub static TARGETS: &[Target] = &[
     log::KEYS,
     log::FROZEN_VALUES,
     log::SLABS,
+    intents::INTENTS,
     log::LOG_ENTRIES,
     log::STORED_ENTRIES,
     log::HARD_STATES,

@@ -494,7 +494,9 @@ impl Call {
     /// Evaluates the call in its database; whoever calls it undoes what a call that fails had written.
     pub(crate) fn evaluate_part(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
         view.begin(self.keyspace.database, self.spec.flags.contains(&"readonly"));
-
+        if view.is_reserving() {
+            self.check_may_span_shards()?;
+        }
         if self.wrappers.is_empty() { self.evaluate_command(view) } else { self.evaluate_wrapped(view) }
     }
 

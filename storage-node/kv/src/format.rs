@@ -10,6 +10,7 @@ pub mod entry;
 pub(crate) mod error;
 pub(crate) mod geo;
 pub(crate) mod hyperloglog;
+pub mod intent;
 pub mod library;
 pub mod mirror;
 pub mod rdb;

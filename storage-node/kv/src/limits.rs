@@ -174,6 +174,24 @@ pub const SMALL_HASH_FIELDS_MAX: u64 = 512;
 /// The most cells of the table that LCS fills, in bytes: Redis's rule with our longest bulk string.
 pub const LCS_BYTES_MAX: usize = BULK_BYTES_MAX;
 
+/// Maximum number of holds in one shard, and of its commit rows.
+pub const HOLDS_MAX: u16 = 1_024;
+
+/// Maximum size of the keys and effects of all holds in one shard, in bytes.
+pub const HELD_BYTES_MAX: usize = 64 << 20;
+
+/// How long an open hold lasts without renewal, and how long a row is left to its coordinator, in milliseconds.
+pub const HOLD_MILLIS: u64 = 1_000;
+
+/// The time between two renewals of a hold, in milliseconds.
+pub const HOLD_RENEWAL_MILLIS: u64 = 250;
+
+/// The time between two recoveries of one row, in milliseconds.
+pub const RECOVERY_RETRY_MILLIS: u64 = 500;
+
+const _: () = assert!(3 * HOLD_RENEWAL_MILLIS < HOLD_MILLIS, "a hold outlives two lost renewals");
+const _: () = assert!(EFFECT_BYTES_MAX <= HELD_BYTES_MAX, "the largest part of a transaction can be held");
+
 /// The most bytes that one shard's part of a reply gathers (KEYS, HGETALL, HRANDFIELD) before it is refused.
 pub const REPLY_BYTES_MAX: usize = 256 << 20;
 

@@ -31,6 +31,8 @@ mod foreign;
 mod frozen;
 mod groups;
 mod hashes;
+mod held;
+pub mod holds;
 pub(crate) mod index;
 mod key_scans;
 mod libraries;
@@ -93,6 +95,7 @@ pub struct View<'a> {
     /// What the user of the command may do, unless it is everything.
     pub(crate) rights: Option<Arc<dyn Permissions>>,
     pub(crate) locks: side::Locks,
+    access: held::Access<'a>,
     notes: notes::Notes,
     markers: rows::Markers,
     /// The slabs that sweeps wait for.
@@ -159,6 +162,7 @@ impl<'a> View<'a> {
             facts,
             rights: None,
             locks: side::Locks::default(),
+            access: held::Access::default(),
             notes: notes::Notes::default(),
             markers: rows::Markers::default(),
             awaited: Vec::new(),
@@ -189,7 +193,7 @@ impl<'a> View<'a> {
         self.settle_counts();
         self.overlay.commit();
         self.shrink_last_entry();
-        let hlc = Hlc::from_u64(self.hlc.as_u64() + self.ids.saturating_sub(1));
+        let hlc = self.last_hlc();
         let Self { effects, used, waits, told, lookups, .. } = self;
         Evaluation {
             effects,
@@ -200,7 +204,13 @@ impl<'a> View<'a> {
             locked_until_ms: self.locks.awaited_until_ms,
             told,
             lookups,
+            holds: self.access.change,
         }
+    }
+
+    /// The last HLC that the command has taken, for itself or for an id.
+    pub(crate) fn last_hlc(&self) -> Hlc {
+        Hlc::from_u64(self.hlc.as_u64() + self.ids.saturating_sub(1))
     }
 
     /// Goes to a database: the keys of every call after this one lie there.
@@ -258,7 +268,7 @@ impl<'a> View<'a> {
         self.overlay.rewind();
         self.markers.forget();
         self.effects.clear();
-        self.notes.unnamed = None;
+        (self.notes.unnamed, self.access.change) = (None, None);
         self.written.clear();
         self.told.clear();
         (self.effect_bytes, self.staged_bytes, self.ids, self.keys, self.expires, self.last) = (0, 0, 0, 0, 0, None);
@@ -519,6 +529,7 @@ impl<'a> View<'a> {
 
     /// Adds an effect. The limit is checked here, and not once all effects are there, so that it bounds memory and time, too.
     fn write_local(&mut self, effect: Effect) -> Result<(), Failure> {
+        self.check_effect_not_held(&effect)?;
         let size = effect.size();
         self.effect_bytes += size;
         let is_too_much = match self.facts.staging {
@@ -550,6 +561,9 @@ impl<'a> View<'a> {
     fn is_past(&self, expire_ms: u64) -> bool {
         let is_past = self.now_ms() > expire_ms;
         self.needs_tick.set(self.needs_tick.get() || is_past && self.facts.applied.millis() <= expire_ms);
+        if !is_past {
+            self.note_future_expiry(expire_ms);
+        }
         is_past
     }
 }

@@ -44,7 +44,10 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         return Err(BAD_OWNER.into());
     }
 
-    let lock_key = record::lock_key(&view.keyspace().meta_key(key));
+    let meta_key = view.keyspace().meta_key(key);
+    // A transaction that holds the key has looked for a lock already.
+    view.check_not_held(&meta_key)?;
+    let lock_key = record::lock_key(&meta_key);
     let token = match view.side(&lock_key)? {
         None => view.new_id().as_u64(),
         Some(lock) if lock.bytes == owner => lock.number,

@@ -128,23 +128,8 @@ impl Execution {
         if for_shard.is_empty() && self.watched.is_empty() {
             return None;
         }
-        let spec = match () {
-            () if for_shard.iter().any(|call| call.spec.denies_oom()) => &GROW,
-            () if for_shard.iter().any(|call| call.spec.is_write()) || !self.watched.is_empty() => &WRITE,
-            () => &READ,
-        };
-        let mut arguments =
-            Vec::with_capacity(2 + 2 * self.watched.len() + for_shard.iter().map(|call| 1 + call.arguments.len()).sum::<usize>());
-        arguments.extend([Bytes::from_static(spec.name.as_bytes()), number(0, self.watched.len() as u64)]);
-        for ((database, key), hlc) in &self.watched {
-            arguments.extend([key.clone(), number(*database, hlc.as_u64())]);
-        }
-        for call in for_shard {
-            arguments.push(number(call.keyspace.database, (call.wrappers.len() + call.arguments.len()) as u64));
-            arguments.extend_from_slice(&call.wrappers);
-            arguments.extend_from_slice(&call.arguments);
-        }
-        Some(Call { keyspace: self.keyspace, rights: self.rights.clone(), ..Call::new(spec, arguments) })
+        let watched = self.watched.iter().map(|((database, key), hlc)| (*database, key, hlc.as_u64()));
+        Some(Call { keyspace: self.keyspace, rights: self.rights.clone(), ..pack(watched, &for_shard) })
     }
 
     /// Whether a command is among its calls, by the full name of its row.
@@ -191,6 +176,26 @@ impl Execution {
         });
         Reply::Array(replies.collect())
     }
+}
+
+/// The one call that stands for some calls and watched keys. Each key comes with its database and what WATCH has replied.
+pub(super) fn pack<'a>(watched: impl ExactSizeIterator<Item = (u8, &'a Bytes, u64)>, calls: &[&Call]) -> Call {
+    let spec = match () {
+        () if calls.iter().any(|call| call.spec.denies_oom()) => &GROW,
+        () if calls.iter().any(|call| call.spec.is_write()) || watched.len() > 0 => &WRITE,
+        () => &READ,
+    };
+    let mut arguments = Vec::with_capacity(2 + 2 * watched.len() + calls.iter().map(|call| 1 + call.arguments.len()).sum::<usize>());
+    arguments.extend([Bytes::from_static(spec.name.as_bytes()), number(0, watched.len() as u64)]);
+    for (database, key, written) in watched {
+        arguments.extend([key.clone(), number(database, written)]);
+    }
+    for call in calls {
+        arguments.push(number(call.keyspace.database, (call.wrappers.len() + call.arguments.len()) as u64));
+        arguments.extend_from_slice(&call.wrappers);
+        arguments.extend_from_slice(&call.arguments);
+    }
+    Call::new(spec, arguments)
 }
 
 /// Bounds the replies that no shard meters. `bytes` sums those that are much larger than their requests, which only listings are.

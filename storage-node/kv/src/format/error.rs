@@ -2,6 +2,7 @@
 
 use super::cold::Wanted;
 use crate::ErrorReply;
+use bytes::Bytes;
 
 /// Why a store could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,6 +22,9 @@ pub enum ReadError {
     /// A file of the tablet is still in the bucket, and was asked for: evaluate again later.
     #[error("the restore has not fetched the record yet")]
     Absent,
+    /// A transaction across shards holds this meta key: evaluate again once it is released. Without a key, once the shard has no holds.
+    #[error("a transaction holds the key")]
+    Held(Option<Bytes>),
     /// A record does not decode; the replica must stop and be replaced.
     #[error("the record of key {key:?} is damaged: {reason}")]
     Corrupt {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! meta  key    database(1) slot(2) h(4) user-key
-//!              (below `ff ff ff 00000000` lie the segments, see [`crate::upkeep::tiering`], and below `ff 00 00 00000000` the libraries, see [`crate::format::library::Library`], and below `ff 00 01 00000000` what nodes share, see [`crate::connection::shared`], and at `ff 00 03 00000000` the [state of the change stream](crate::format::change_stream::State))
+//!              (below `ff ff ff 00000000` lie the segments, see [`crate::upkeep::tiering`], and below `ff 00 00 00000000` the libraries, see [`crate::format::library::Library`], and below `ff 00 01 00000000` what nodes share, see [`crate::connection::shared`], and at `ff 00 03 00000000` the [state of the change stream](crate::format::change_stream::State), and below `ff 00 05 00000000` [intents](crate::format::intent))
 //!       value  version(1)=2 type(1) flags(1) hlc(8) [read_minute(4)] [expire_ms(8)] [fields_due_ms(8)] [id(8)] [segment(4) offset(4) bytes(4) crc32(4)] state payload
 //!              flags    1: there is expire_ms; 2: fields of the hash expire, the first of them no earlier than at fields_due_ms; 4: there is id, and the payload lies in the data family; 8: it lies in a segment of the bucket, there;
 //!                       16: there is read_minute, the last time that a read was noted, in minutes since the Unix epoch;

@@ -82,8 +82,10 @@ pub struct Step {
     /// When the next step has something to do, in milliseconds since the Unix epoch: not later than now where the budget was not enough,
     /// `None` where nothing is due within the horizon. The payloads of keys that this step removed are due besides.
     pub next_due_ms: Option<u64>,
-    /// The index is empty before this key now: the next step need not pass what was removed there.
+    /// The index is empty before this key now, but for [`Step::first_held`]: the next step need not pass what was removed there.
     pub resume_at: Bytes,
+    /// Where the entries begin that were passed over since transactions hold their keys. After a release, a step must begin there.
+    pub first_held: Option<Bytes>,
     /// The slabs that sweeps wait for. The host brings them home.
     pub wanted: Vec<Wanted>,
 }
@@ -122,7 +124,7 @@ fn cost_of_records(records: u64) -> usize {
 ///
 /// It stops at the first record that is not in memory, and fails with [`ReadError::Cold`] only if it could do nothing before that.
 pub fn remove_due(view: &mut View<'_>, work: Work) -> Result<Step, Failure> {
-    // Later commands add entries from this time on.
+    // Later commands add entries from this time on. Only the stored effects of a transaction may add earlier ones.
     let mut step = Step { resume_at: Bytes::copy_from_slice(&view.now_ms().to_be_bytes()), ..Step::default() };
     let mut left = Budget { records: work.records_max, bytes: limits::DUE_BYTES_MAX };
     let tasks = find_tasks(view, &work, &mut left, &mut step)?;
@@ -158,8 +160,8 @@ fn find_tasks(view: &View<'_>, work: &Work, left: &mut Budget, step: &mut Step) 
         };
         // The last millisecond still counts as life. Payloads are finished one after the other, since each visit passes what was removed of one before.
         if due_ms >= now_ms || left.is_spent() || cost >= work.records_max {
-            // Going back within the millisecond could meet the same foreign entries for ever.
-            let exact = work.keeps_foreign.then(|| record::due_key(due_ms, due).min(step.resume_at.clone()));
+            // Going back within the millisecond could meet the same foreign or held entries for ever.
+            let exact = (work.keeps_foreign || step.first_held.is_some()).then(|| record::due_key(due_ms, due).min(step.resume_at.clone()));
             step.leave(due_ms, &task);
             if let Some(exact) = exact {
                 step.resume_at = exact;
@@ -168,8 +170,12 @@ fn find_tasks(view: &View<'_>, work: &Work, left: &mut Budget, step: &mut Step) 
         }
         left.take(1, if let Task::Key(meta_key) | Task::Fields(meta_key) | Task::Side(meta_key) = &task { meta_key.len() } else { 0 });
         cost += cost_of_records(records);
-        if !matches!(due, Due::Key(meta_key) | Due::Fields(meta_key) if work.keeps_foreign && view.is_foreign(meta_key)) {
-            tasks.push((due_ms, task));
+        match due {
+            Due::Key(meta_key) | Due::Fields(meta_key) if work.keeps_foreign && view.is_foreign(meta_key) => {}
+            Due::Key(meta_key) | Due::Fields(meta_key) if view.is_held(meta_key) => {
+                step.first_held.get_or_insert_with(|| Bytes::copy_from_slice(&due_ms.to_be_bytes()));
+            }
+            _ => tasks.push((due_ms, task)),
         }
         ControlFlow::Continue(())
     });

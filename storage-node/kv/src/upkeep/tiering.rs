@@ -81,7 +81,8 @@ pub fn freeze(view: &mut View<'_>, number: u32, segment: &Segment, values: &[Upl
     with_segment(view, number, segment, |view| {
         let mut frozen = 0;
         for Uploaded { meta_key, record, stub } in values {
-            if view.load_local(meta_key)?.as_ref() == Some(record) || planted(Mistake::FrozenOverWrite) {
+            let is_unchanged = view.load_local(meta_key)?.as_ref() == Some(record) || planted(Mistake::FrozenOverWrite);
+            if is_unchanged && !view.is_held(meta_key) {
                 let body = record.body.clone().moved_to(Payload::Frozen(*stub));
                 view.amend(meta_key, Record { body, ..record.clone() })?;
                 frozen += 1;
@@ -172,16 +173,16 @@ pub fn note_uses(view: &mut View<'_>, meta_keys: &[Bytes]) -> Result<(), Failure
         let record = view.load_local(meta_key)?;
         let is_local = |record: &Record| !matches!(record.body.payload(), Some(Payload::Frozen(_)));
         let is_older = |record: &Record| record.read_minute.max(Some(minute_of(record.hlc.millis()))) < minute;
-        if let Some(record) = record.filter(|record| is_local(record) && is_older(record)) {
+        if let Some(record) = record.filter(|record| is_local(record) && is_older(record) && !view.is_held(meta_key)) {
             view.amend(meta_key, Record { read_minute: minute, ..record })?;
         }
     }
     Ok(())
 }
 
-/// The record of a key, if its payload still lies there.
+/// The record of a key, if its payload still lies there and no transaction holds it.
 fn frozen_record(view: &mut View<'_>, meta_key: &Bytes, stub: Stub) -> Result<Option<Record>, Failure> {
-    Ok(view.load_local(meta_key)?.filter(|record| record.body.payload() == Some(Payload::Frozen(stub))))
+    Ok(view.load_local(meta_key)?.filter(|record| record.body.payload() == Some(Payload::Frozen(stub)) && !view.is_held(meta_key)))
 }
 
 /// What makes the segments of a restored shard findable from an archive elsewhere: those that lie in the archive that it was restored from are named with that

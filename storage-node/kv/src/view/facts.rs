@@ -1,6 +1,7 @@
 //! What a host gives to the evaluation of a command, and what it gets back.
 
 use super::{
+    holds::HoldChange,
     notifications::Notifications,
     scripts::{Allowance, Need, RunningScript, Shortage},
     staging::Staging,
@@ -125,6 +126,8 @@ pub struct Evaluation {
     pub told: Vec<Publication>,
     /// What it has looked up.
     pub lookups: Lookups,
+    /// What a request of a transaction across shards does to the leader's holds.
+    pub holds: Option<Box<HoldChange>>,
 }
 
 /// How often commands that only read have found their keys, and how often not.

@@ -13,6 +13,11 @@ impl View<'_> {
         record::place(meta_key).is_some_and(|(slot, _)| !self.facts.slots.contains(slot))
     }
 
+    /// The same for a key that may also be a row of the slabs' index, which has no slot in that place.
+    pub(crate) fn is_foreign_client_key(&self, key: &[u8]) -> bool {
+        record::database(key).is_some_and(|database| database < record::DATABASES) && self.is_foreign(key)
+    }
+
     /// Removes an entry of the expiry index, and leaves its key alone.
     pub(crate) fn drop_due(&mut self, due_ms: u64, due: Due<'_>) -> Result<(), Failure> {
         self.write(Effect::Delete { family: Family::Due, key: record::due_key(due_ms, due) })

@@ -26,7 +26,7 @@ pub fn move_out(view: &mut View<'_>, number: u32, segment: &Segment, runs: &[Run
     with_segment(view, number, segment, |view| runs.iter().try_fold(0, |moved, run| Ok(moved + usize::from(move_run(view, number, run)?))))
 }
 
-/// A row that has changed since it was read gets no fingerprint, and stays where it is now.
+/// A row that has changed since it was read, or that a transaction holds, gets no fingerprint, and stays where it is now.
 fn move_run(view: &mut View<'_>, number: u32, run: &Run) -> Result<bool, Failure> {
     let family = family_of(&run.owner);
     let Some(mut old) = old_summaries(view, run)? else { return Ok(false) };
@@ -36,7 +36,7 @@ fn move_run(view: &mut View<'_>, number: u32, run: &Run) -> Result<bool, Failure
         summary.stub.segment = number;
         for (nth, source) in sources.iter().enumerate() {
             let is_taken = match *source {
-                Source::Local(place) if unchanged[place as usize] => {
+                Source::Local(place) if unchanged[place as usize] && !is_held(view, family, &run.local[place as usize].0) => {
                     view.move_row(family, run.local[place as usize].0.clone(), None)?;
                     true
                 }
@@ -63,7 +63,7 @@ fn old_summaries(view: &mut View<'_>, run: &Run) -> Result<Option<Vec<Summary>>,
     let key = &run.new[0].0.last;
     if let Some(owner) = &run.owner {
         let payload = view.load_local(owner)?.and_then(|record| record.body.id()).map(|id| Prefix::new(owner, id));
-        if payload != Prefix::of(key) {
+        if payload != Prefix::of(key) || view.is_held(owner) {
             return Ok(None);
         }
     }
@@ -94,6 +94,11 @@ fn unchanged_rows(local: &dyn Read, family: Family, rows: &[Row]) -> Result<Vec<
     Ok(unchanged)
 }
 
+/// Whether a row must stay where it is, since the stored effects of a transaction count on that.
+fn is_held(view: &View<'_>, family: Family, key: &[u8]) -> bool {
+    if family == Family::Meta { view.is_held(key) } else { view.are_slabs_held(key) }
+}
+
 fn take_from_slab(old: &mut [Summary], stub: Stub, nth: usize) -> bool {
     let Some(summary) = old.iter_mut().find(|summary| summary.stub == stub) else { return planted(Mistake::StepIgnoresFlush) };
     let is_live = summary.is_live(nth);
@@ -113,7 +118,10 @@ pub(super) fn bring_home(view: &mut View<'_>, (stub, wanted): (Stub, &WantedRows
     let (before, fingerprints) = (summary.live_rows(), wanted.fingerprints.as_ref().filter(|_| !is_whole));
     for (nth, (key, value)) in slab.iter().enumerate() {
         let is_live = summary.is_live(nth) || planted(Mistake::StaleRowComesHome);
-        if is_live && fingerprints.is_none_or(|fingerprints| fingerprints.contains(&summary.fingerprint_of(key))) {
+        if is_live
+            && !is_held(view, summary.family, key)
+            && fingerprints.is_none_or(|fingerprints| fingerprints.contains(&summary.fingerprint_of(key)))
+        {
             let value = match summary.family {
                 // It was just used, and must not leave again at once.
                 Family::Meta => Record { read_minute: Some(minute_of(view.now_ms())), ..Record::decode(key, value)? }.encode(),

@@ -1,0 +1,238 @@
+//! The coordinator of one attempt, as a pure machine. It goes in rounds: it names requests, and hears all their outcomes together.
+
+use super::{Answer, Plan, Request, Step};
+use crate::{
+    ErrorReply, Reply,
+    format::intent::{Commit, TransactionId},
+    view::holds::{Orphan, Permit},
+};
+use strata_base::{Hlc, SlotRange};
+
+/// How an attempt takes its keys. Later attempts of a transaction never go back to an earlier manner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Manner {
+    /// From all shards in parallel, without waiting.
+    AtOnce,
+    /// Shard by shard, waiting in line.
+    InOrder,
+    /// Likewise, and even a transaction that only reads lets no reader pass. So keys that expire cannot make it begin again.
+    Exclusive,
+}
+
+/// What became of a request, after all retries.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Outcome {
+    /// The leader has answered.
+    Answer(Answer),
+    /// The leader has refused it, and it had no effect.
+    Error(ErrorReply),
+    /// It certainly had no effect, and never will.
+    NotDone,
+    /// It may have had an effect, or may have one later.
+    Unknown,
+}
+
+/// How an attempt has ended.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Verdict {
+    /// This is the reply to EXEC. If it is no array, nothing was changed.
+    Reply(Reply),
+    /// Nothing was changed. The next attempt needs a new id, and a plan by the routes of that time.
+    Retry(Manner),
+    /// It may have committed. Either way it does so in all shards or in none.
+    Unknown,
+}
+
+/// What the driver of a coordinator does next.
+#[derive(Debug)]
+pub enum Next {
+    /// Sends the requests, and lets the coordinator [hear](Coordinator::hear) their outcomes.
+    Ask(Box<Coordinator>, Vec<Request>),
+    /// Sends the requests, and need not wait for them: recovery makes up for lost ones.
+    End(Verdict, Vec<Request>),
+}
+
+/// One attempt of a transaction, or the rest of one that its coordinator has left.
+#[derive(Debug)]
+pub struct Coordinator {
+    id: TransactionId,
+    manner: Manner,
+    /// The shards that have granted a hold, in the order of their slots.
+    held: Vec<Held>,
+    /// The highest HLC of all answers so far.
+    hlc: Hlc,
+    phase: Phase,
+}
+
+#[derive(Debug)]
+struct Held {
+    slot: u16,
+    permit: Permit,
+    has_effects: bool,
+    replies: Vec<Reply>,
+}
+
+/// The round that is under way. From Prepare on it carries the reply.
+#[derive(Debug)]
+enum Phase {
+    Hold(Plan),
+    Prepare(Reply),
+    Decide(Reply),
+    /// With the slot of the commit row, if this coordinator knows that no other intent is left.
+    Resolve(Reply, Option<u16>),
+    /// With a slot of the orphan's own shard.
+    Inquire(Orphan, u16),
+}
+
+impl Coordinator {
+    /// Begins an attempt.
+    pub fn begin(id: TransactionId, plan: Plan, manner: Manner) -> Next {
+        Coordinator { id, manner, held: Vec::new(), hlc: Hlc::ZERO, phase: Phase::Hold(plan) }.hear(Vec::new())
+    }
+
+    /// Finishes the transaction of a row in the shard with these slots. Its verdict is for nobody.
+    ///
+    /// A commit row is asked for like any other, since its entry may not be committed yet.
+    pub fn recover(orphan: Orphan, slots: SlotRange) -> Next {
+        let (id, anchor) = match orphan {
+            Orphan::Intent(id, anchor) => (id, anchor),
+            Orphan::Commit(Commit { id, .. }) => (id, slots.first()),
+        };
+        let phase = Phase::Inquire(orphan, slots.first());
+        let coordinator = Coordinator { id, manner: Manner::AtOnce, held: Vec::new(), hlc: Hlc::ZERO, phase };
+        let inquiry = coordinator.ordered(anchor, Step::Inquire);
+        Next::Ask(Box::new(coordinator), vec![inquiry])
+    }
+
+    /// The requests that keep its holds alive. The driver sends them every [`limits::HOLD_RENEWAL_MILLIS`](crate::limits::HOLD_RENEWAL_MILLIS).
+    pub fn renewals(&self) -> Vec<Request> {
+        let is_undecided = matches!(self.phase, Phase::Hold(_) | Phase::Prepare(_) | Phase::Decide(_));
+        self.held.iter().filter(|_| is_undecided).map(|held| self.unordered(held.slot, Step::Renew)).collect()
+    }
+
+    /// Takes the outcomes of the last round, in the order of its requests.
+    pub fn hear(mut self, outcomes: Vec<Outcome>) -> Next {
+        for outcome in &outcomes {
+            if let Outcome::Answer(Answer::Done(hlc) | Answer::Held { hlc, .. }) = outcome {
+                self.hlc = self.hlc.max(*hlc);
+            }
+        }
+        let is_done = outcomes.iter().all(|outcome| matches!(outcome, Outcome::Answer(Answer::Done(_))));
+        match std::mem::replace(&mut self.phase, Phase::Prepare(Reply::Null)) {
+            Phase::Hold(plan) => self.on_held(plan, outcomes),
+            Phase::Prepare(reply) if is_done => self.decide(reply),
+            // The decision may still arrive, so only the anchor can tell.
+            Phase::Decide(_) if outcomes == [Outcome::Unknown] => Next::End(Verdict::Unknown, Vec::new()),
+            Phase::Decide(reply) if is_done => {
+                let (slots, anchor) = (self.intents(), self.anchor().map(|held| held.slot));
+                self.resolve(reply, &slots, anchor)
+            }
+            Phase::Prepare(_) | Phase::Decide(_) => self.abort(self.verdict_after(&outcomes), Vec::new()),
+            Phase::Resolve(reply, anchor) if is_done => {
+                Next::End(Verdict::Reply(reply), anchor.map(|slot| self.ordered(slot, Step::Forget)).into_iter().collect())
+            }
+            // It has committed. But a reply would promise that every shard's own log has the write.
+            Phase::Resolve(..) => Next::End(Verdict::Unknown, Vec::new()),
+            Phase::Inquire(Orphan::Intent(..), own) if is_done => self.resolve(Reply::OK, &[own], None),
+            Phase::Inquire(Orphan::Commit(commit), own) if is_done => self.resolve(Reply::OK, &commit.slots, Some(own)),
+            Phase::Inquire(Orphan::Intent(..), own) if outcomes == [Outcome::Answer(Answer::Aborted)] => {
+                self.abort(Verdict::Unknown, vec![own])
+            }
+            Phase::Inquire(..) => Next::End(Verdict::Unknown, Vec::new()),
+        }
+    }
+
+    fn on_held(mut self, plan: Plan, outcomes: Vec<Outcome>) -> Next {
+        let (mut failures, mut uncertain) = (Vec::new(), Vec::new());
+        for (&(slot, _), outcome) in plan.parts[self.held.len()..].iter().zip(outcomes) {
+            match outcome {
+                Outcome::Answer(Answer::Held { permit, has_effects, replies, .. }) => {
+                    self.held.push(Held { slot, permit, has_effects, replies });
+                }
+                failure => {
+                    // Whatever it says, another copy of the request may have got the hold.
+                    uncertain.push(slot);
+                    failures.push(failure);
+                }
+            }
+        }
+        if !failures.is_empty() {
+            return self.abort(self.verdict_after(&failures), uncertain);
+        }
+        if self.held.len() < plan.parts.len() {
+            return self.hold(plan);
+        }
+        match plan.merge(self.held.iter_mut().map(|held| (held.slot, std::mem::take(&mut held.replies)))) {
+            Ok(reply) => self.prepare(reply),
+            Err(error) => self.abort(Verdict::Reply(Reply::Error(error)), Vec::new()),
+        }
+    }
+
+    fn hold(self, plan: Plan) -> Next {
+        let (waits, is_shared) = (self.manner > Manner::AtOnce, plan.is_read_only && self.manner < Manner::Exclusive);
+        let next = plan.parts[self.held.len()..].iter().take(if waits { 1 } else { usize::MAX });
+        let requests = next.map(|(slot, call)| self.unordered(*slot, Step::Hold { call: call.clone(), is_shared, waits })).collect();
+        self.ask(Phase::Hold(plan), requests)
+    }
+
+    /// A shard that would have to move its HLC too far refuses now, while it still may.
+    fn prepare(self, reply: Reply) -> Next {
+        let anchor = self.anchor().map(|held| held.slot);
+        let step = |held: &Held| Step::Prepare { permit: held.permit, anchor: anchor.unwrap_or(held.slot) };
+        let request =
+            |held: &Held| if held.has_effects { self.ordered(held.slot, step(held)) } else { self.unordered(held.slot, step(held)) };
+        let requests = self.held.iter().filter(|held| Some(held.slot) != anchor).map(request).collect();
+        self.ask(Phase::Prepare(reply), requests)
+    }
+
+    fn decide(self, reply: Reply) -> Next {
+        let Some(anchor) = self.anchor() else { return Next::End(Verdict::Reply(reply), Vec::new()) };
+        let request = self.ordered(anchor.slot, Step::Decide { permit: anchor.permit, slots: self.intents() });
+        self.ask(Phase::Decide(reply), vec![request])
+    }
+
+    fn resolve(self, reply: Reply, slots: &[u16], anchor: Option<u16>) -> Next {
+        let requests = slots.iter().map(|slot| self.ordered(*slot, Step::Resolve)).collect();
+        self.ask(Phase::Resolve(reply, anchor.filter(|_| !slots.is_empty())), requests)
+    }
+
+    /// Releases what is held, and what may be held in these other shards.
+    fn abort(&self, verdict: Verdict, others: Vec<u16>) -> Next {
+        Next::End(verdict, self.held.iter().map(|held| held.slot).chain(others).map(|slot| self.unordered(slot, Step::Abort)).collect())
+    }
+
+    /// The verdict of an attempt that was not decided.
+    fn verdict_after(&self, outcomes: &[Outcome]) -> Verdict {
+        let has = |answer: Answer| outcomes.contains(&Outcome::Answer(answer));
+        match outcomes.iter().find_map(|outcome| if let Outcome::Error(error) = outcome { Some(error) } else { None }) {
+            Some(error) => Verdict::Reply(Reply::Error(error.clone())),
+            None if has(Answer::WatchFailed) => Verdict::Reply(Reply::NullArray),
+            None if has(Answer::Lost) => Verdict::Retry(Manner::Exclusive),
+            None => Verdict::Retry(self.manner.max(Manner::InOrder)),
+        }
+    }
+
+    fn anchor(&self) -> Option<&Held> {
+        self.held.iter().find(|held| held.has_effects)
+    }
+
+    fn intents(&self) -> Vec<u16> {
+        self.held.iter().filter(|held| held.has_effects).skip(1).map(|held| held.slot).collect()
+    }
+
+    /// A round without requests is over at once.
+    fn ask(mut self, phase: Phase, requests: Vec<Request>) -> Next {
+        self.phase = phase;
+        if requests.is_empty() { self.hear(Vec::new()) } else { Next::Ask(Box::new(self), requests) }
+    }
+
+    /// A request whose entry must follow all that this coordinator has heard of.
+    fn ordered(&self, slot: u16, step: Step) -> Request {
+        Request { id: self.id, slot, after: self.hlc, step }
+    }
+
+    /// A request that may take any HLC.
+    fn unordered(&self, slot: u16, step: Step) -> Request {
+        Request { id: self.id, slot, after: Hlc::ZERO, step }
+    }
+}

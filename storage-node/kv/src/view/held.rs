@@ -1,0 +1,186 @@
+//! A command's part in [holds](super::holds): it stops at the keys that others hold, and a transaction across shards gathers its own.
+
+use super::{
+    View,
+    holds::{Draft, Hold, HoldChange, Holds, NO_HOLDS, Permit, Stage},
+    staging::Staging,
+};
+use crate::{
+    Effect, ErrorReply, Failure, Family, ReadError,
+    format::{record::Prefix, slab},
+    limits,
+    protocol::publication::Publication,
+};
+use bytes::Bytes;
+use std::{cell::Cell, collections::BTreeSet, sync::Arc};
+
+/// The memory of a held key or of a publication beside its own bytes. It also covers their lengths in an intent.
+const ITEM_BYTES: usize = 96;
+
+/// What a command knows of holds.
+pub(super) struct Access<'a> {
+    table: &'a Holds,
+    reservation: Option<Box<Reservation>>,
+    pub(super) change: Option<Box<HoldChange>>,
+}
+
+impl Default for Access<'_> {
+    fn default() -> Self {
+        Access { table: &NO_HOLDS, reservation: None, change: None }
+    }
+}
+
+/// A hold while its calls are evaluated.
+struct Reservation {
+    is_shared: bool,
+    /// Every key that they have looked up, declared or not.
+    keys: BTreeSet<Bytes>,
+    /// The earliest expire time that they have found not to be past.
+    first_expiry_ms: Cell<u64>,
+}
+
+impl<'a> View<'a> {
+    /// The same view on a leader with these holds.
+    pub fn with_holds(mut self, holds: &'a Holds) -> View<'a> {
+        self.access.table = holds;
+        self
+    }
+
+    pub(crate) fn holds(&self) -> &'a Holds {
+        self.access.table
+    }
+
+    /// Whether any transaction holds a key. Upkeep passes over such keys.
+    pub(crate) fn is_held(&self, meta_key: &[u8]) -> bool {
+        self.access.table.blocks(meta_key, false)
+    }
+
+    /// Whether stored effects change the summaries of the payload that has this row. None of its slabs may come home then.
+    pub(crate) fn are_slabs_held(&self, data_key: &[u8]) -> bool {
+        !self.access.table.is_empty() && Prefix::of(data_key).is_some_and(|prefix| self.is_held(&slab::payload_marker(prefix)))
+    }
+
+    /// Fails while any transaction holds a key.
+    pub(crate) fn check_not_held(&self, meta_key: &Bytes) -> Result<(), ReadError> {
+        if self.is_held(meta_key) { Err(ReadError::Held(Some(meta_key.clone()))) } else { Ok(()) }
+    }
+
+    /// The command looks a key up.
+    pub(super) fn touch(&mut self, meta_key: &Bytes) -> Result<(), ReadError> {
+        let Access { table, reservation, .. } = &mut self.access;
+        if table.blocks(meta_key, reservation.as_ref().is_none_or(|reservation| reservation.is_shared)) {
+            return Err(ReadError::Held(Some(meta_key.clone())));
+        }
+        reservation.iter_mut().for_each(|reservation| _ = reservation.keys.insert(meta_key.clone()));
+        Ok(())
+    }
+
+    /// Refuses an effect on the record of a held key. Whoever changes a payload writes its record, too.
+    pub(super) fn check_effect_not_held(&self, effect: &Effect) -> Result<(), ReadError> {
+        match effect {
+            Effect::Put { family: Family::Meta, key, .. } | Effect::Delete { family: Family::Meta, key } => self.check_not_held(key),
+            Effect::DeleteRange { family: Family::Meta, from, to } if self.access.table.has_key_between(from, to) => {
+                Err(ReadError::Held(None))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The command has seen something that expires later.
+    pub(super) fn note_future_expiry(&self, expire_ms: u64) {
+        if let Some(reservation) = &self.access.reservation {
+            reservation.first_expiry_ms.set(reservation.first_expiry_ms.get().min(expire_ms));
+        }
+    }
+
+    /// Whether the calls under evaluation are those of a hold.
+    pub(crate) fn is_reserving(&self) -> bool {
+        self.access.reservation.is_some()
+    }
+
+    /// Runs `evaluate` in private, and returns its result with a hold on all keys that it has looked up. The view keeps no effect.
+    ///
+    /// `evaluate` undoes its own effects if it fails.
+    pub(crate) fn reserve_keys<R>(
+        &mut self,
+        is_shared: bool,
+        evaluate: impl FnOnce(&mut View<'a>) -> Result<R, Failure>,
+    ) -> Result<(R, Hold), Failure> {
+        // The rows of a staged write would be applied before the transaction is decided.
+        if let Staging::Here { .. } = self.facts.staging {
+            self.facts.staging = Staging::Off;
+        }
+        let permit = Permit(self.random());
+        self.access.reservation = Some(Box::new(Reservation { is_shared, keys: BTreeSet::new(), first_expiry_ms: Cell::new(u64::MAX) }));
+        let result = evaluate(self);
+        let Reservation { mut keys, first_expiry_ms, .. } = *self.access.reservation.take().expect("it was just set");
+        let result = result?;
+
+        let (effects, told) = self.take_effects();
+        let is_on_held_key = |effect: &Effect| record_of(effect).is_none_or(|key| keys.contains(key));
+        assert!(effects.iter().all(is_on_held_key), "a call that may span shards writes only records that it has looked up");
+        keys.extend(effects.iter().filter_map(slabs_of));
+        // Readers pass a shared hold, and may see a key expire that this transaction has seen alive.
+        let valid_until_ms = if is_shared { first_expiry_ms.get() } else { u64::MAX };
+        let draft = Draft { permit, effects, told, needs_tick: self.needs_tick.take(), valid_until_ms };
+        let bytes = size_of_hold(&keys, &draft);
+        if bytes > if draft.has_effects() { self.facts.effect_bytes_max } else { limits::HELD_BYTES_MAX } {
+            return Err(TOO_LARGE.into());
+        }
+        Ok((result, Hold { keys: keys.into_iter().collect(), is_shared, bytes, stage: Stage::Open(Arc::new(draft)) }))
+    }
+
+    /// Takes back what the command has written. The ids of its payloads stay taken.
+    fn take_effects(&mut self) -> (Vec<Effect>, Vec<Publication>) {
+        self.settle_counts();
+        let (taken, ids) = ((std::mem::take(&mut self.effects), std::mem::take(&mut self.told)), self.ids);
+        self.undo();
+        self.ids = ids;
+        taken
+    }
+
+    /// Adds effects whose limits and keys a hold has checked. This cannot fail, so a prepared transaction can always commit.
+    pub(crate) fn write_reserved(&mut self, effects: impl IntoIterator<Item = Effect>, told: impl IntoIterator<Item = Publication>) {
+        self.last = None;
+        for effect in effects {
+            self.overlay.record(&effect);
+            self.effects.push(effect);
+        }
+        self.told.extend(told);
+    }
+
+    /// The answer makes the reads of a draft count. If they took a key for expired, it [needs a tick](super::Evaluation::needs_tick).
+    pub(crate) fn require_tick_for(&mut self, draft: &Draft) {
+        self.needs_tick.set(self.needs_tick.get() || draft.needs_tick);
+    }
+
+    pub(crate) fn change_holds(&mut self, change: HoldChange) {
+        self.access.change = Some(Box::new(change));
+    }
+}
+
+const TOO_LARGE: ErrorReply = ErrorReply::fixed(
+    "ERR the keys and writes of a transaction across shards exceed 12 MiB in a shard that it changes, or 64 MiB in another: split it",
+);
+
+fn record_of(effect: &Effect) -> Option<&Bytes> {
+    match effect {
+        Effect::Put { family: Family::Meta, key, .. }
+        | Effect::Delete { family: Family::Meta, key }
+        | Effect::DeleteRange { family: Family::Meta, from: key, .. } => Some(key),
+        _ => None,
+    }
+}
+
+/// The marker of the payload whose summaries an effect changes. It is held like a key.
+fn slabs_of(effect: &Effect) -> Option<Bytes> {
+    let (Effect::Delete { family: Family::Data, key } | Effect::DeleteRange { family: Family::Data, from: key, .. }) = effect else {
+        return None;
+    };
+    Prefix::of(slab::split_index_key(key)?.1).map(slab::payload_marker)
+}
+
+fn size_of_hold(keys: &BTreeSet<Bytes>, draft: &Draft) -> usize {
+    let items = keys.iter().map(Bytes::len).chain(draft.told.iter().map(|told| told.channel.len() + told.message.len()));
+    items.map(|bytes| bytes + ITEM_BYTES).chain(draft.effects.iter().map(Effect::size)).sum()
+}
