@@ -85,9 +85,17 @@ impl Mirrors {
 
     /// The oldest time that a standby needs, in milliseconds since the Unix epoch. A real retention is far longer than a mirror's lag.
     pub(crate) fn floor_ms(&self, cx: &Context, committed: &CommittedLog) -> u64 {
-        let shards = PAIR.into_iter().flat_map(|table| committed.shards_of(table, SlotRange::ALL));
-        let standbys = shards.filter(|shard| shard.state.role != Role::Primary);
-        if self.is_mirroring(cx) { standbys.map(|shard| shard.state.position.id.millis()).min().unwrap_or(0) } else { u64::MAX }
+        let needed_by = |side: usize| {
+            let standbys = committed.shards_of(PAIR[side], SlotRange::ALL).filter(|shard| shard.state.role != Role::Primary);
+            standbys.flat_map(move |standby| {
+                // A demoted primary goes on where its successors are promoted. Their clocks may be behind its own.
+                let is_demoted = standby.state.position.stream == standby.state.stream;
+                let successors = committed.shards_of(PAIR[1 - side], standby.slots).filter(move |_| is_demoted);
+                let promotions = successors.map(|shard| if shard.state.role == Role::Primary { shard.state.promoted } else { shard.hlc });
+                promotions.map(Hlc::millis).chain([standby.state.position.id.millis()])
+            })
+        };
+        if self.is_mirroring(cx) { (0..PAIR.len()).flat_map(needed_by).min().unwrap_or(0) } else { u64::MAX }
     }
 
     /// The state of the pair, for a failure's sentence.
