@@ -158,7 +158,7 @@ async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query
             Search::NoAnchor => return Err(Found::Pending),
             Search::Hole(later) => {
                 // The hole may lie before the position. Only the entries of the run behind it can tell.
-                let entries = runs::read(source, &later).await.whole().unwrap_or_default();
+                let entries = runs::read(source, window.begun_before(&later).as_ref().unwrap_or(&later)).await.whole().unwrap_or_default();
                 if let Some(anchor) = entries.iter().rfind(|entry| !entry.payload.is_empty() && entry.hlc <= query.after) {
                     return Err(Found::Entries(anchor.index.min(*later.indexes.end()).min(query.last), Vec::new()));
                 }

@@ -258,6 +258,13 @@ impl Window {
         later.min_by_key(|piece| piece.run.last_hlc)
     }
 
+    /// The run that begins first, if that is not the one that ends first. Two processes may have cut the same entries into different runs.
+    pub(super) fn begun_before(&self, later: &Piece) -> Option<Piece> {
+        let runs = self.logs.get(&(later.run.shard, later.run.fork_epoch))?.runs.range((later.run.last, 0)..).map(|(_, run)| run);
+        let (object, run) = runs.filter(|(_, run)| run.first < later.run.first).min_by_key(|(_, run)| run.first)?;
+        Some(Piece { object: *object, run: run.clone(), indexes: run.first..=*later.indexes.end() })
+    }
+
     /// The HLC behind which reading can go on, given the first run behind a hole. It passes the known holes that follow closely.
     pub(super) fn behind_holes(&self, query: &Query, first: &Piece) -> Hlc {
         let (past, query) = (self.past(query.shard), Query { bytes: u64::MAX, ..*query });

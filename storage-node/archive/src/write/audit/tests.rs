@@ -231,6 +231,17 @@ fn a_change_stream_reads_a_late_upload_only_where_it_fills_a_hole() {
 }
 
 #[test]
+fn a_change_stream_finds_its_position_behind_a_hole_among_runs_that_overlap() {
+    let (world, first) = archive(2);
+    publish(&world, registering(&first, 2, &[]));
+    world.put_log(1, 1, 2, &[(SHARD.0, 0, entries(5, 5))]);
+    world.put_log(1, 2, 0, &[(SHARD.0, 0, entries(4, 7))]);
+    let behind = |after| round(&world, after, vec![Query { shard: SHARD, fork_epoch: 0, after, index: None, last: 7, bytes: u64::MAX }]);
+    assert_eq!(behind(cut(0, 4).hlc), Some(vec![Found::Entries(4, Vec::new())]));
+    assert_eq!(behind(cut(0, 2).hlc), Some(vec![Found::Lost(cut(0, 5).hlc)]));
+}
+
+#[test]
 fn a_change_stream_skips_the_log_of_a_parent_only_if_its_position_is_past_the_split() {
     let ((world, first), child, next) = (archive(4), ShardId(8), entry(6, 20_000, "next"));
     let split_from = Some(SplitFrom { shard: SHARD, is_finished: true });
