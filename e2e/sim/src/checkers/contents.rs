@@ -150,7 +150,8 @@ impl Contents {
                 Ok(())
             }
             (Role::Primary, Some(Effect::Command { hlc })) => {
-                let at = Position { stream: before.stream, id: end_of(*hlc) };
+                // A batch may end with the last change of a command. A standby that has the first one must have them all.
+                let at = Position { stream: before.stream, id: changes.iter().map(|change| change.id).min().unwrap_or(end_of(*hlc)) };
                 changed.into_iter().for_each(|(key, value)| self.versions.entry(key).or_default().push((at, value)));
                 Ok(())
             }
