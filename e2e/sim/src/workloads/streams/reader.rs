@@ -11,7 +11,7 @@ use crate::{
     time::MILLI,
     violation::{Check, Violation},
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use strata_archive::{
     Call,
     format::{
@@ -178,11 +178,17 @@ impl Reader {
             return true;
         }
         // What retention has removed above its floor is no excuse.
-        let (store, mut archived) = (store.undeleted(), BTreeSet::new());
+        let (store, mut lives, mut archived) = (store.undeleted(), BTreeMap::<_, BTreeMap<u64, _>>::new(), BTreeSet::new());
         for key in store.keys() {
             let (Ok(Name::Log(incarnation, life, seq)), Some(bytes)) = (layout().parse(&key), store.peek(&key)) else { continue };
             let (footer, _) = log_object::decode(&bytes, LogPlace { incarnation, life, seq }).expect("nothing damages the bucket");
-            archived.extend(footer.runs.iter().flat_map(|run| (run.first..=run.last).map(|index| (run.shard, index))));
+            lives.entry((incarnation, life)).or_default().insert(seq, footer);
+        }
+        for footers in lives.values() {
+            // An upload does not count if it has overtaken one that never arrived.
+            let confirmed = footers.values().map(|footer| footer.confirmed).max().unwrap_or(0);
+            let counted = footers.range(..confirmed).map(|(_, footer)| footer).chain((confirmed..).map_while(|seq| footers.get(&seq)));
+            archived.extend(counted.flat_map(|footer| &footer.runs).flat_map(|run| (run.first..=run.last).map(|index| (run.shard, index))));
         }
         // Only an archived entry up to the position can show that a gap lies before it.
         let mut anchored = BTreeSet::new();
