@@ -41,6 +41,15 @@ async fn take_hits(cluster: &ProcessCluster) -> Result<Vec<u64>, Failure> {
     Ok(hits)
 }
 
+/// Reads the hot key on the plain port of a node. Returns how many of these reads each node has answered.
+async fn read_hot_key(cluster: &ProcessCluster, node: usize) -> Result<Vec<u64>, Failure> {
+    let mut client = Connection::open(cluster.ports(node).plain).await?;
+    for _ in 0..READS {
+        client.expect("GET hot", "value").await?;
+    }
+    take_hits(cluster).await
+}
+
 /// Fails unless the followers of the only shard have answered most reads of a client.
 pub async fn expect_followers_served(cluster: &ProcessCluster, client: &str) -> Result<(), Failure> {
     let (hits, leader) = (take_hits(cluster).await?, cluster.until_whole().await?.busiest());
@@ -101,13 +110,13 @@ fn the_plain_port_spreads_reads_where_every_node_is_a_master() -> Result<(), Fai
         write_hot_key(cluster).await?;
         for node in cluster.indexes() {
             until_listed(cluster, (node + 1) % 3, node, "master -").await?;
-            let mut client = Connection::open(cluster.ports(node).plain).await?;
-            for _ in 0..READS {
-                client.expect("GET hot", "value").await?;
-            }
+            // The plain port never waits for a follower, so the leader answers until the follower has its lease.
+            wait::until(DEADLINE, &format!("node {node} answers all reads of its client"), async || {
+                let hits = read_hot_key(cluster, node).await.map_err(|failure| failure.to_string())?;
+                if hits[node] == READS { Ok(()) } else { Err(format!("the nodes answered {hits:?} reads")) }
+            })
+            .await?;
         }
-        let hits = take_hits(cluster).await?;
-        Failure::unless(hits.iter().all(|count| *count > READS / 2), || format!("the nodes answered {hits:?} reads"))?;
         cluster.kill(2);
         until_listed(cluster, 0, 2, "master,fail -").await
     })
