@@ -9,7 +9,7 @@ use crate::{
     ErrorReply, Failure, ReadError, Reply, View,
     command::call::wrappers,
     connection::{acl::Rights, session::ConnectionCommand},
-    format::record::Keyspace,
+    format::{cold::Wanted, record::Keyspace},
     limits,
     protocol::{error::shown, number, slot},
 };
@@ -462,7 +462,12 @@ impl Call {
 
     /// Whether its reply may say how many keys there are: only then must [`Facts::counts`](crate::Facts::counts) be true for a call that writes nothing.
     pub fn asks_for_counts(&self) -> bool {
-        !matches!(self.spec.run, Run::Keyed { .. }) || matches!(self.spec.group, "transactions" | "scripting")
+        !matches!(self.spec.run, Run::Keyed { .. }) || self.has_calls()
+    }
+
+    /// Whether it may make further calls, as a script or a transaction does.
+    fn has_calls(&self) -> bool {
+        matches!(self.spec.group, "transactions" | "scripting")
     }
 
     /// Evaluates the call in a shard.
@@ -511,7 +516,14 @@ impl Call {
                 unreachable!("'{}' is evaluated by the connection, not by a shard", self.spec.name)
             }
         };
-        let reply = evaluate(&self.arguments, view)?;
+        let before = view.savepoint();
+        let reply = match evaluate(&self.arguments, view) {
+            // Each call of a script or a transaction looks ahead by itself.
+            Err(Failure::Read(ReadError::Frozen(first))) if !self.has_calls() && first.iter().all(Wanted::is_lookup) => {
+                return Err(view.look_ahead(before, first, |view| evaluate(&self.arguments, view)));
+            }
+            result => result?,
+        };
         view.notice(self.spec.name, |key, exists| call::events::events_of(self, key, exists));
         Ok(reply)
     }

@@ -98,6 +98,7 @@ pub struct View<'a> {
     access: held::Access<'a>,
     notes: notes::Notes,
     markers: rows::Markers,
+    passed: wanted::Passed,
     /// The slabs that sweeps wait for.
     pub(crate) awaited: Vec<Wanted>,
     keyspace: Keyspace,
@@ -131,7 +132,7 @@ pub struct View<'a> {
 }
 
 /// A moment within a command.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Savepoint {
     overlay: overlay::Savepoint,
     keyspace: Keyspace,
@@ -165,6 +166,7 @@ impl<'a> View<'a> {
             access: held::Access::default(),
             notes: notes::Notes::default(),
             markers: rows::Markers::default(),
+            passed: wanted::Passed::default(),
             awaited: Vec::new(),
             keyspace: Keyspace::of(facts.slots),
             effects: Vec::new(),

@@ -179,6 +179,11 @@ impl Wanted {
         matches!(self.subject, Subject::Slab(WantedRows { fingerprints: None, .. }))
     }
 
+    /// Whether it is a slab that is wanted for single keys.
+    pub fn is_lookup(&self) -> bool {
+        self.is_slab() && !self.is_range()
+    }
+
     /// Whether it is a slab of a payload's rows, and not of records.
     pub fn has_elements(&self) -> bool {
         self.is_slab() && matches!(slab::split_index_key(self.key()), Some((Family::Data, _)))

@@ -7,7 +7,7 @@
 //!
 //! A row lives in exactly one place. A read that needs a slab which was not fetched fails with [`ReadError::Frozen`].
 
-use super::{frozen::segment_of, index};
+use super::{frozen::segment_of, index, wanted::Passed};
 use crate::{
     Family, Layered, Read, ReadError, Visitor,
     format::{
@@ -43,6 +43,7 @@ impl Markers {
 pub(crate) struct Rows<'a> {
     pub(super) local: Layered<'a>,
     pub(super) markers: &'a Markers,
+    pub(super) passed: &'a Passed,
 }
 
 /// How a scan goes, and how far it is.
@@ -210,7 +211,7 @@ impl Read for Rows<'_> {
             // A copy, so that a short reply does not keep the whole slab in memory.
             Some(slab) => Ok(slab.find(key).filter(|(nth, _)| summary.is_live(*nth)).map(|(_, value)| Bytes::copy_from_slice(value))),
             None if planted(Mistake::FetchErrorIsAbsent) => Ok(None),
-            None => Err(ReadError::Frozen(vec![self.wanted(&summary, Some(key))?])),
+            None => self.passed.pass(self.wanted(&summary, Some(key))?).map(|()| None),
         }
     }
 

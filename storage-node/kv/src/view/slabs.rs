@@ -15,7 +15,7 @@ use strata_base::planted::{Mistake, planted};
 impl View<'_> {
     /// The rows of clients, on the volume and in slabs.
     pub(crate) fn rows(&self) -> Rows<'_> {
-        Rows { local: self.layered(), markers: &self.markers }
+        Rows { local: self.layered(), markers: &self.markers, passed: &self.passed }
     }
 
     /// Whether rows of a payload live in slabs.
@@ -41,7 +41,7 @@ impl View<'_> {
         let rows = self.rows();
         match rows.candidate(family, key)? {
             Some(summary) if rows.local.get(family, key)?.is_none() && !planted(Mistake::WrittenWhileCold) => {
-                Err(ReadError::Frozen(vec![rows.wanted(&summary, Some(key))?]))
+                self.passed.pass(rows.wanted(&summary, Some(key))?)
             }
             _ => Ok(()),
         }

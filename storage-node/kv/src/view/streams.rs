@@ -126,6 +126,12 @@ impl View<'_> {
         if stream.is_empty() || from > to {
             return Ok(());
         }
+        // Unlike a scan, a lookup lets a command look ahead for the slabs of its other entries.
+        if from == to {
+            let key = entry_key(from);
+            let _ = self.element(stream, &key)?.map(|entry| visit(&key, &entry));
+            return Ok(());
+        }
         let (from, to) = (entry_key(from), to.next().map_or(ENTRIES_END.to_vec(), entry_key));
         if is_reversed { self.scan_elements_back(stream, &from, &to, visit) } else { self.scan_elements(stream, &from, &to, visit) }
     }

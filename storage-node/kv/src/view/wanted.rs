@@ -1,21 +1,26 @@
 //! Looks ahead for what a command will need from the bucket, so that it is fetched together. The evaluation itself ends at the first lack.
 
-use super::View;
+use super::{Savepoint, View};
 use crate::{
-    Family, Read, ReadError,
+    Failure, Family, Read, ReadError,
     format::{
         cold::Wanted,
         record::{self, Kind, Payload, Record, Stub},
     },
+    limits,
 };
 use bytes::Bytes;
-use std::collections::{BTreeMap, btree_map::Entry};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, btree_map::Entry},
+};
 
 /// Frames in the order in which they were first needed, each once.
 #[derive(Default)]
 pub(crate) struct Gathered {
     wanted: Vec<Wanted>,
     places: BTreeMap<Stub, usize>,
+    open_bytes: usize,
 }
 
 impl Gathered {
@@ -29,6 +34,7 @@ impl Gathered {
                 Entry::Occupied(place) => self.wanted[*place.get()].absorb(&wanted),
                 Entry::Vacant(place) => {
                     place.insert(self.wanted.len());
+                    self.open_bytes += wanted.open_bytes() as usize;
                     self.wanted.push(wanted);
                 }
             }
@@ -49,7 +55,46 @@ impl From<Gathered> for Vec<Wanted> {
     }
 }
 
+/// The slabs that a [look ahead](View::look_ahead) has passed. None outside of one.
+#[derive(Default)]
+pub(super) struct Passed(RefCell<Option<Gathered>>);
+
+impl Passed {
+    /// A row lies in a slab that is not at hand. That ends the command, but a look ahead goes on until it has enough for one round trip.
+    pub(super) fn pass(&self, wanted: Wanted) -> Result<(), ReadError> {
+        let has_room =
+            |gathered: &&mut Gathered| gathered.len() < limits::READ_AHEAD_SLABS_MAX && gathered.open_bytes < limits::READ_AHEAD_BYTES_MAX;
+        let mut passed = self.0.borrow_mut();
+        let Some(gathered) = passed.as_mut().filter(has_room) else { return Err(ReadError::Frozen(vec![wanted])) };
+        gathered.add(vec![wanted]);
+        Ok(())
+    }
+}
+
 impl View<'_> {
+    /// Finds the further slabs of a command that has lacked a `first` one, and returns the failure that asks for all of them.
+    ///
+    /// The command runs again from `before`. This time a row in a missing slab counts as absent, and may be written. So the run reaches
+    /// the lookups behind it. Its reply and its effects are false, and are dropped. A scan that lacks a slab still ends it.
+    pub(crate) fn look_ahead<R>(
+        &mut self,
+        before: Savepoint,
+        first: Vec<Wanted>,
+        evaluate: impl FnOnce(&mut View<'_>) -> Result<R, Failure>,
+    ) -> Failure {
+        self.restore(before.clone());
+        self.passed.0.get_mut().insert(Gathered::default()).add(first);
+        let failure = evaluate(self).err();
+        let gathered = self.passed.0.take().unwrap_or_default();
+        self.restore(before);
+        match failure {
+            // The host repeats the command where it may read more.
+            Some(Failure::Read(error @ (ReadError::Cold | ReadError::Long))) => error.into(),
+            // Any other failure may come from a row that only seemed absent.
+            _ => ReadError::Frozen(gathered.into()).into(),
+        }
+    }
+
     /// Adds the slab of a key's record, and its frozen payload if that is needed. Returns the record if it is at hand.
     pub(crate) fn gather_key(&mut self, key: &[u8], needs_payload: bool, gathered: &mut Gathered) -> Result<Option<Record>, ReadError> {
         let record = gathered.catch(self.load_stored(key))?;

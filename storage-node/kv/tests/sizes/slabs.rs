@@ -118,6 +118,62 @@ fn the_slabs_of_many_keys_or_fields_are_fetched_together() {
     assert_eq!(shard.check(), Ok(()));
 }
 
+/// Asks each line of a copy of the shard, and fails if it takes more round trips than it names.
+fn check_round_trips(cold: &TieredShard, lines: &[(String, usize)]) {
+    let mut slow = Vec::new();
+    for (line, round_trips_max) in lines {
+        let mut shard = cold.clone();
+        let reply = ask(&mut shard, line);
+        assert!(!reply.starts_with("Error") && !shard.round_trips.is_empty(), "{line}: {reply}");
+        assert_eq!(shard.check(), Ok(()), "{line}");
+        if shard.round_trips.len() > *round_trips_max {
+            slow.push(format!("{line:.60}: {:?}", shard.round_trips));
+        }
+    }
+    assert!(slow.is_empty(), "{slow:#?}");
+}
+
+#[test]
+fn the_slabs_of_members_that_a_command_finds_are_fetched_together() {
+    let mut shard = shard();
+    fill(&mut shard, "ZADD ranks", 0..12_000, |number| format!("{number} member-{number}"));
+    fill(&mut shard, "SADD set", 0..12_000, |number| format!("member-{number}"));
+    fill(&mut shard, "MSET", 0..12_000, |number| format!("weight-member-{number} {number}"));
+    shard.tier(&without_frames());
+    fill(&mut shard, "SADD few", 0..40, |number| format!("member-{number}"));
+    let lines = [
+        ("ZPOPMIN ranks 40", 3),
+        ("ZMPOP 1 ranks MAX COUNT 40", 3),
+        ("ZREMRANGEBYRANK ranks 5000 5039", 4),
+        ("ZREMRANGEBYSCORE ranks 5000 5039", 3),
+        ("SPOP set 40", 8),
+        ("SINTER few set", 1),
+        ("SDIFFSTORE rest few set", 1),
+        ("ZINTER 2 few ranks", 1),
+        ("ZDIFF 2 few ranks", 1),
+        ("SORT few BY weight-*", 1),
+        ("EVAL return(redis.call('ZPOPMIN',KEYS[1],40)) 1 ranks", 3),
+    ];
+    check_round_trips(&shard, &lines.map(|(line, round_trips)| (line.to_owned(), round_trips)));
+}
+
+#[test]
+fn the_slabs_of_scattered_entries_are_fetched_together() {
+    let mut shard = with_cold_history();
+    let ids = (0..40).map(|number| entry_id(number * 450)).collect::<Vec<_>>().join(" ");
+    ask(&mut shard, "XGROUP CREATE chat readers $");
+    ask(&mut shard, &format!("XCLAIM chat readers first 0 {ids} FORCE JUSTID"));
+    shard.tier(&without_frames());
+    let lines = [
+        (format!("XDEL chat {ids}"), 3),
+        (format!("XACKDEL chat readers IDS 40 {ids}"), 3),
+        (format!("XCLAIM chat readers second 0 {ids}"), 2),
+        ("XAUTOCLAIM chat readers second 0 0".to_owned(), 2),
+        ("XREADGROUP GROUP readers first STREAMS chat 0".to_owned(), 2),
+    ];
+    check_round_trips(&shard, &lines);
+}
+
 #[test]
 fn a_long_scan_doubles_what_it_fetches() {
     let mut shard = with_cold_mappings(20_000);
