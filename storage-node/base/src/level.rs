@@ -18,6 +18,7 @@ use std::{fmt, str::FromStr};
 /// | 9 | tombstones in place of old cluster documents, marks on backups that may lack writes |
 /// | 10 | backups record where the log of each shard ends, retention forgets ended processes |
 /// | 11 | rows in slabs |
+/// | 12 | transactions across shards |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -28,7 +29,7 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(11);
+    pub const NEWEST: FeatureLevel = FeatureLevel(12);
 
     /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
     pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
@@ -78,6 +79,8 @@ impl FeatureLevel {
     pub const FORGOTTEN_LIVES: FeatureLevel = FeatureLevel(10);
     /// The rows of a table may live in slabs in the bucket. Older builds would take them for absent.
     pub const SLABS: FeatureLevel = FeatureLevel(11);
+    /// A tablet may hold the intents and commit rows of transactions across shards. Older builds would not hold their keys.
+    pub const TRANSACTIONS: FeatureLevel = FeatureLevel(12);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

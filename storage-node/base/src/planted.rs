@@ -329,6 +329,30 @@ mistakes! {
     StreamAwaitsClocks = "stream-awaits-clocks",
     /// A shard without any copy is not restored while other shards have one.
     LostShardAwaited = "lost-shard-awaited",
+    /// Reads outside the queue pass the keys that transactions across shards hold.
+    StripesIgnored = "stripes-ignored",
+    /// A new leader serves without the holds of its intents.
+    IntentsUnloaded = "intents-unloaded",
+    /// A step counts for whichever hold its transaction has by then.
+    PermitUnchecked = "permit-unchecked",
+    /// An inquiry is answered without a read barrier.
+    InquiryUnproven = "inquiry-unproven",
+    /// A transaction that only reads lets go of each shard before it has the others.
+    ReaderReleasedEarly = "reader-released-early",
+    /// A Prepare is answered before its entry is committed.
+    PrepareUncommitted = "prepare-uncommitted",
+    /// A step is answered with its own HLC, and not with that of its entry.
+    StepUnstamped = "step-unstamped",
+    /// The client of a transaction is answered before its intents are resolved.
+    ReplyBeforeResolve = "reply-before-resolve",
+    /// The commit row is deleted while intents are still being resolved.
+    EarlyForget = "early-forget",
+    /// A shard splits while transactions hold its keys.
+    SplitUndrained = "split-undrained",
+    /// A held row moves into a slab.
+    SlabOverHeldKey = "slab-over-held-key",
+    /// A clone that becomes a standby keeps its intents and commit rows.
+    StandbyResolvesIntents = "standby-resolves-intents",
 }
 
 #[cfg(feature = "planted")]

@@ -8,10 +8,11 @@
 use crate::{
     ErrorReply, Failure, ReadError, Reply, View,
     command::call::wrappers,
-    connection::{acl::Rights, session::ConnectionCommand},
+    connection::{acl::Rights, cross_shard, session::ConnectionCommand},
     format::{cold::Wanted, record::Keyspace},
     limits,
     protocol::{error::shown, number, slot},
+    view::scripts::Reach,
 };
 use bytes::Bytes;
 use std::sync::{Arc, LazyLock};
@@ -45,7 +46,7 @@ mod bzpopmin;
 mod client;
 mod cluster;
 mod config;
-mod copy;
+pub(crate) mod copy;
 mod dbsize;
 mod debug;
 mod decr;
@@ -55,7 +56,7 @@ mod delex;
 mod delifeq;
 mod digest;
 mod discard;
-mod dump;
+pub(crate) mod dump;
 mod echo;
 mod eval;
 mod eval_ro;
@@ -172,7 +173,7 @@ mod readwrite;
 mod rename;
 mod renamenx;
 mod reset;
-mod restore;
+pub(crate) mod restore;
 mod role;
 mod rpop;
 mod rpoplpush;
@@ -333,6 +334,8 @@ pub enum Run {
     AnyShard(Evaluate),
     /// The shard of its keys; the connection remembers the reply, as [`Session::watch`](crate::connection::session::Session::watch) says.
     Watch(Evaluate),
+    /// The shard that a coordinator names: a request of a transaction [across shards](cross_shard).
+    Step(cross_shard::StepKind),
     /// The transaction of the connection, as [`Session::execute`](crate::connection::session::Session::execute) says.
     Exec,
     /// The node that the connection is with, by reads of any shards: see [`hop::Hop`].
@@ -380,6 +383,8 @@ pub struct Call {
     pub rights: Option<Arc<Rights>>,
     /// When its client began to wait for its keys, in milliseconds since the Unix epoch: its place in line, whichever leader is asked, and however often.
     pub waits_since_ms: u64,
+    /// Whether it may take any keys of its table. That is so on the plain port of a table with `transactions: Table`.
+    pub spans_shards: bool,
 }
 
 /// The row of a command; its name in any case.
@@ -457,7 +462,7 @@ impl Spec {
 impl Call {
     /// A call in database 0, of a user who may do everything.
     pub(crate) fn new(spec: &'static Spec, arguments: Vec<Bytes>) -> Call {
-        Call { spec, arguments, wrappers: Vec::new(), keyspace: Keyspace::default(), rights: None, waits_since_ms: 0 }
+        Call { spec, arguments, wrappers: Vec::new(), keyspace: Keyspace::default(), rights: None, waits_since_ms: 0, spans_shards: false }
     }
 
     /// Whether its reply may say how many keys there are: only then must [`Facts::counts`](crate::Facts::counts) be true for a call that writes nothing.
@@ -483,6 +488,9 @@ impl Call {
     /// what it had written by then is undone.
     pub fn try_evaluate(&self, view: &mut View<'_>) -> Result<Reply, Failure> {
         view.rights = self.rights.clone().map(|rights| rights as _);
+        if self.spans_shards {
+            view.reach = Reach::SlotForNow;
+        }
         let result = match self.evaluate_part(view) {
             Err(Failure::Reply(error)) if error == ErrorReply::TOO_MUCH_AT_ONCE && view.may_stage_elsewhere() => {
                 Err(ReadError::Long.into())
@@ -512,6 +520,7 @@ impl Call {
             Run::Keyed { evaluate, .. } | Run::EveryShard { evaluate, .. } => evaluate,
             Run::Cursor(evaluate) | Run::Slot(evaluate) | Run::AnyShard(evaluate) => evaluate,
             Run::UntilArchived(evaluate) | Run::Watch(evaluate) => evaluate,
+            Run::Step(kind) => return cross_shard::wire::evaluate(kind, &self.arguments, view),
             Run::Exec | Run::Hop | Run::Connection(_) => {
                 unreachable!("'{}' is evaluated by the connection, not by a shard", self.spec.name)
             }
@@ -549,6 +558,7 @@ impl Call {
     pub fn slot(&self) -> Result<Option<u16>, ErrorReply> {
         match self.spec.run {
             Run::Cursor(_) => return scan::Cursor::parse(&self.arguments[1]).map(|cursor| Some(cursor.slot)),
+            Run::Step(_) => return cross_shard::wire::slot_of(&self.arguments).map(Some),
             Run::Slot(_) => {
                 let slot = number::parse_integer(&self.arguments[2]).ok_or(ErrorReply::NOT_AN_INTEGER)?;
                 let slot = u16::try_from(slot).ok().filter(|slot| *slot < SLOT_COUNT);

@@ -54,6 +54,7 @@
 //! | [`AnyShard`](command::Run::AnyShard) | a shard this node leads, the others in turn while there is no value | likewise of all shards |
 //! | [`UntilArchived`](command::Run::UntilArchived) | every shard, again until its reply is late enough | the same |
 //! | [`Watch`](command::Run::Watch) | the shard of `slot`, then [`watch`](connection::session::Session::watch) | the same |
+//! | [`Step`](command::Run::Step) | no client's | no client's: a [coordinator](connection::cross_shard) sends it to the shard of `slot` |
 //! | [`Exec`](command::Run::Exec) | [`execute`](connection::session::Session::execute) | the same |
 //! | [`Hop`](command::Run::Hop) | the reads of a [`Hop`](command::hop::Hop), as on the plain port | the same |
 //! | [`Connection`](command::Run::Connection) | [`Call::answer`](command::Call::answer) | the same |

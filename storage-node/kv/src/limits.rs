@@ -180,6 +180,9 @@ pub const HOLDS_MAX: u16 = 1_024;
 /// Maximum size of the keys and effects of all holds in one shard, in bytes.
 pub const HELD_BYTES_MAX: usize = 64 << 20;
 
+/// Maximum size of the values that a command such as RENAME or SINTER copies from several shards, in bytes.
+pub const COPIED_BYTES_MAX: usize = 8 << 20;
+
 /// How long an open hold lasts without renewal, and how long a row is left to its coordinator, in milliseconds.
 pub const HOLD_MILLIS: u64 = 1_000;
 

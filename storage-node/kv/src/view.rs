@@ -73,6 +73,7 @@ pub use frozen::WithFrames;
 pub(crate) use groups::Group;
 pub(crate) use hashes::split_element;
 pub use hashes::{Field, FieldVisitor};
+pub use held::ClearCheck;
 pub(crate) use lists::ITEM_BYTES;
 pub use lists::{ItemVisitor, Position, Side};
 pub use sets::SetVisitor;
@@ -94,6 +95,7 @@ pub struct View<'a> {
     facts: Facts,
     /// What the user of the command may do, unless it is everything.
     pub(crate) rights: Option<Arc<dyn Permissions>>,
+    pub(crate) reach: scripts::Reach<'a>,
     pub(crate) locks: side::Locks,
     access: held::Access<'a>,
     notes: notes::Notes,
@@ -162,6 +164,7 @@ impl<'a> View<'a> {
             hlc,
             facts,
             rights: None,
+            reach: scripts::Reach::Slot,
             locks: side::Locks::default(),
             access: held::Access::default(),
             notes: notes::Notes::default(),
@@ -344,9 +347,9 @@ impl<'a> View<'a> {
         self.hlc
     }
 
-    /// The command's time, in milliseconds since the Unix epoch.
+    /// The command's time, in milliseconds since the Unix epoch. In a transaction across shards, it stands still for each key that is held.
     pub fn now_ms(&self) -> u64 {
-        self.hlc.millis()
+        self.access.held_since_ms().unwrap_or(self.hlc.millis())
     }
 
     /// The command's random number.

@@ -1,8 +1,10 @@
 //! Transactions across shards, in a model of three shards: the real coordinator, participant and commands, over logs, leaders and a network that
-//! a seed drives. `cross_shard/features.rs` has what one shard does around holds.
+//! a seed drives. `cross_shard/features.rs` has what one shard does around holds, and `cross_shard/commands.rs` what clients get.
 
 #[path = "cross_shard/checker.rs"]
 mod checker;
+#[path = "cross_shard/commands.rs"]
+mod commands;
 #[path = "cross_shard/features.rs"]
 mod features;
 #[path = "cross_shard/shard.rs"]

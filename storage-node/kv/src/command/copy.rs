@@ -34,7 +34,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 pub(super) const SAME_OBJECT: ErrorReply = ErrorReply::fixed("ERR source and destination objects are the same");
 
 /// Reads whether to replace what is there, and the database to copy to.
-fn parse_options(words: &[Bytes]) -> Result<(bool, Option<u8>), ErrorReply> {
+pub(crate) fn parse_options(words: &[Bytes]) -> Result<(bool, Option<u8>), ErrorReply> {
     let (mut replaces, mut there) = (false, None);
     let mut rest = words;
     while let [word, after @ ..] = rest {

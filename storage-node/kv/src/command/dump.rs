@@ -28,7 +28,7 @@ pub static SPEC: Spec = Spec {
     subcommands: &[],
 };
 
-fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
+pub(crate) fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let key = &arguments[1];
     let Some(record) = view.load(key)? else { return Ok(Reply::Null) };
     let value = value_of(key, &record, view)?;

@@ -31,7 +31,8 @@ pub static SPEC: Spec = Spec {
 /// Writes the lines of a section.
 type WriteSection = fn(&Subject<'_>, &mut String);
 
-/// The sections in Redis's order, and what writes each. Those by command are long, and shown only where they are asked for.
+/// The sections in Redis's order, and what writes each. Some are shown only where they are asked for: those by command are
+/// long, and that of transactions names keys.
 const SECTIONS: &[(&str, WriteSection)] = &[
     ("Server", server),
     ("Clients", clients),
@@ -44,11 +45,12 @@ const SECTIONS: &[(&str, WriteSection)] = &[
     ("Commandstats", |subject, text| subject.statistics.describe_commands(text)),
     ("Errorstats", |subject, text| subject.statistics.describe_errors(text)),
     ("Latencystats", |subject, text| subject.statistics.describe_latencies(text)),
+    ("Transactions", transactions),
     ("Cluster", cluster),
     ("Keyspace", keyspace),
 ];
 
-const BY_COMMAND: [&str; 2] = ["Commandstats", "Latencystats"];
+const ON_REQUEST: [&str; 3] = ["Commandstats", "Latencystats", "Transactions"];
 
 struct Subject<'a> {
     statistics: &'a Statistics,
@@ -58,6 +60,8 @@ struct Subject<'a> {
     replicas: u64,
     /// How many channels and patterns have listeners.
     listened: (usize, usize),
+    /// Whether the user may see the name of any key.
+    reads_all_keys: bool,
 }
 
 fn evaluate(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> Result<Reply, Failure> {
@@ -65,10 +69,11 @@ fn evaluate(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> Resu
     let (statistics, now_ms, replicas) = (node.statistics(), node.now_ms(), node.replicas_holding_writes());
     let mut listened = (0, 0);
     node.with_listeners(&mut |listeners| listened = (listeners.of(Kind::Channel).count(), listeners.of(Kind::Pattern).count()));
-    let subject = Subject { statistics, facts: &facts, port: session.port, now_ms, replicas, listened };
+    let reads_all_keys = session.may_read_all_keys();
+    let subject = Subject { statistics, facts: &facts, port: session.port, now_ms, replicas, listened, reads_all_keys };
     let wanted = &arguments[1..];
     let is_wanted = |section: &str| {
-        let is_default = !BY_COMMAND.contains(&section);
+        let is_default = !ON_REQUEST.contains(&section);
         (wanted.is_empty() && is_default)
             || wanted.iter().any(|word| match word.to_ascii_lowercase().as_slice() {
                 b"all" | b"everything" => true,
@@ -141,6 +146,28 @@ fn server(subject: &Subject<'_>, text: &mut String) {
             ("config_file", &facts.config_file),
         ],
     );
+}
+
+fn transactions(subject: &Subject<'_>, text: &mut String) {
+    let facts = &subject.facts.transactions;
+    lines(
+        text,
+        &[
+            ("strata_transactions", &if facts.spans_shards { "Table" } else { "Slot" }),
+            ("strata_transactions_committed", &facts.committed),
+            ("strata_transactions_aborted", &facts.aborted),
+            ("strata_transactions_unknown", &facts.unknown),
+            ("strata_transaction_retries", &facts.retries),
+            ("strata_transaction_conflicts", &facts.conflicts),
+            ("strata_transaction_waits", &facts.waits),
+            ("strata_transaction_recoveries", &facts.recoveries),
+        ],
+    );
+    for (nth, (key, count)) in facts.keys.iter().enumerate().filter(|_| subject.reads_all_keys) {
+        // Clients split such a line at commas and equals signs.
+        let key = key.escape_ascii().to_string().replace(',', "\\x2c").replace('=', "\\x3d");
+        line(text, format_args!("strata_conflict_key{nth}:key={key},conflicts={count}"));
+    }
 }
 
 fn clients(subject: &Subject<'_>, text: &mut String) {

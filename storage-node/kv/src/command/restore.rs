@@ -54,7 +54,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
 }
 
 /// A payload does not tell the size of its value, so each attempt gets twice the memory of the last.
-fn decode(bytes: &Bytes, view: &View<'_>) -> Result<Value, ErrorReply> {
+pub(crate) fn decode(bytes: &Bytes, view: &View<'_>) -> Result<Value, ErrorReply> {
     const FIRST_SPARE_BYTES: usize = 128 << 10;
     // Elements take less in a payload than as effects, so a value that needs more than this could not be written.
     let memory_max = 2 * view.result_bytes_max();
@@ -103,7 +103,7 @@ fn parse_options(words: &[Bytes]) -> Result<(bool, bool), ErrorReply> {
 }
 
 /// Makes a key hold a value, whatever it held before. One without members, or that names one twice, is none.
-fn put(key: &[u8], value: Value, expire_ms: Option<u64>, view: &mut View<'_>) -> Result<(), Failure> {
+pub(crate) fn put(key: &[u8], value: Value, expire_ms: Option<u64>, view: &mut View<'_>) -> Result<(), Failure> {
     if let Value::String(value) = value {
         return view.put_string(key, value, expire_ms);
     }

@@ -10,7 +10,8 @@
 //! - A script takes effect by one entry, or not at all: one that an error ends has no effects. Redis keeps what it wrote before. A script that *returns* an error has ended
 //!   well, and what it wrote stays.
 //! - No shard knows a hash: the node that the client is with remembers scripts, and puts the text in its place.
-//! - A script may use keys that it did not declare, as long as they are in the slot of those that it did.
+//! - A script may use keys that it did not declare, as long as they are in the slot of those that it did. One that
+//!   [spans shards](Call::spans_shards) may use any, and then runs [call by call](crate::connection::cross_shard::run).
 //! - Each call of a script is checked against the [`Rights`](crate::connection::acl::Rights) of the user who sent it.
 //! - Functions are scripts that the cluster keeps: see [`Library`](crate::format::library::Library).
 //! - Where a script takes long, [`Facts::script_steps_max`](crate::Facts::script_steps_max) ends it, and it is evaluated again where nobody waits for it.
@@ -32,7 +33,7 @@ mod calls;
 pub(crate) mod functions;
 pub(crate) mod library;
 mod library_cache;
-mod memory;
+pub(crate) mod memory;
 pub mod payload;
 mod remembered;
 pub(crate) mod running;

@@ -1,9 +1,9 @@
-//! Transactions across shards: two-phase locking, and two-phase commit. A node does not run them yet.
+//! Transactions across shards: two-phase locking, and two-phase commit.
 //!
 //! ```text
 //! coordinator        anchor                          other shards with effects     shards without effects
 //!   Hold ──────────► takes keys, evaluates           the same                      the same
-//!   Prepare ───────────────────────────────────────► logs an intent                releases
+//!   Prepare, Release ──────────────────────────────► logs an intent                releases
 //!   Decide ────────► logs effects and a commit row
 //!   Resolve ───────────────────────────────────────► logs the effects, releases
 //!   (the client is answered)
@@ -19,29 +19,46 @@
 //! - **A cut at one HLC is consistent.** The HLCs of entries rise from all that was read to Decide, and from Prepare to Decide, Resolve
 //!   and Forget.
 //!
+//! A [`Transaction`] whose calls each lie in one shard takes one Hold for each shard. Scripts and commands that combine keys of several slots
+//! run [call by call](run): each call is a further Hold.
+//!
 //! A leader [evaluates](evaluate) each [`Request`] like a command, and keeps these rules:
 //!
 //! 1. It [loads](crate::view::holds::Holds::load) the holds before it serves, and evaluates every command [with them](crate::View::with_holds).
 //! 2. It gives a request an HLC above [`Request::after`], or the request fails. It never gives out an HLC that a hold has taken.
-//! 3. An answer that [needs a quorum](Answer::needs_quorum) waits until all that was evaluated is applied and the leadership is confirmed. Then it
-//!    is [stamped](Answer::stamped). Likewise an error for a Decide.
+//! 3. An answer that [needs a quorum](needs_quorum) waits until all that was evaluated is applied and the leadership is confirmed. It is
+//!    [stamped] with the HLC of the last entry.
 //! 4. It tells a repeated Decide from the original by a retry mark.
 //! 5. It checks the [tickets](crate::connection::watches::Tickets::hold_for) of a Hold's call, as for any transaction.
 //! 6. After a release, its expiry steps go back to the entries that they have passed over, and to those that the stored effects add.
 //!
 //! `tests/cross_shard.rs` plays the first four rules over a network that loses, delays and repeats.
 
+mod call_by_call;
 mod coordinator;
+mod copies;
+mod dependent;
 mod participant;
 mod plan;
+pub mod pops;
+mod transaction;
 mod waiters;
+pub(crate) mod wire;
 
+pub use call_by_call::{Ask, Ended, run};
 pub use coordinator::{Coordinator, Manner, Next, Outcome, Verdict};
-pub use participant::evaluate;
+pub use participant::{CLOCK_BEHIND, evaluate};
 pub use plan::Plan;
+pub use transaction::Transaction;
 pub use waiters::{Claim, Place, Waiters};
+pub use wire::{FirstHold, StepKind, after_of, needs_quorum, stamped};
 
-use crate::{Reply, command::Call, format::intent::TransactionId, view::holds::Permit};
+use crate::{
+    Reply,
+    command::{Call, Spec},
+    format::intent::TransactionId,
+    view::holds::Permit,
+};
 use std::sync::Arc;
 use strata_base::Hlc;
 
@@ -69,10 +86,17 @@ pub enum Step {
         is_shared: bool,
         /// Whether it waits for keys that others hold or wait for. Otherwise the answer is [`Answer::Conflict`].
         waits: bool,
+        /// That of the hold which it extends. Its calls then see the effects of the earlier ones, and the answer has a new permit.
+        permit: Option<Permit>,
     },
     /// Keep an open hold from lapsing.
     Renew,
-    /// Log an intent. A hold without effects is released instead.
+    /// Confirm that the hold has lasted until now, so that its reads count. Then drop it, with any effects.
+    Release {
+        /// That of the hold.
+        permit: Permit,
+    },
+    /// Log an intent.
     Prepare {
         /// That of the hold.
         permit: Permit,
@@ -126,14 +150,7 @@ pub enum Answer {
     Noted,
 }
 
-impl Answer {
-    /// Whether only a leader may give it whose log is committed so far. A deposed leader does no harm with the others.
-    pub fn needs_quorum(&self) -> bool {
-        matches!(self, Answer::Done(_) | Answer::Aborted | Answer::WatchFailed)
-    }
-
-    /// The answer as it is sent, given the HLC of the last applied entry. An entry may have a later HLC than its commands.
-    pub fn stamped(self, applied: Hlc) -> Answer {
-        if let Answer::Done(hlc) = self { Answer::Done(hlc.max(applied)) } else { self }
-    }
+/// The rows of the calls that only coordinators make.
+pub(super) fn rows() -> impl Iterator<Item = &'static Spec> {
+    wire::ROWS.into_iter().chain(copies::ROWS).chain(pops::ROWS)
 }

@@ -192,6 +192,11 @@ impl Session {
         ErrorReply::new(format!("EXECABORT Transaction discarded because of: {refusal}"))
     }
 
+    /// Whether its user may read every key, as of the last call.
+    pub(crate) fn may_read_all_keys(&self) -> bool {
+        self.admitted_as.as_ref().is_some_and(|user| user.reads_all_keys())
+    }
+
     /// Takes over changes of the connection's user; false if another one has its name now.
     fn follows(&mut self, user: &Arc<User>) -> bool {
         let Some(before) = self.admitted_as.as_mut().filter(|before| !Arc::ptr_eq(before, user)) else { return true };
@@ -479,6 +484,29 @@ pub trait Node {
     fn reset_statistics(&self) {}
 }
 
+/// What a node has counted of transactions across shards, in all tables.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct TransactionFacts {
+    /// Whether the connection's table has them.
+    pub spans_shards: bool,
+    /// Those that it has coordinated, and that have committed.
+    pub committed: u64,
+    /// Those that have ended without effect.
+    pub aborted: u64,
+    /// Those of unknown outcome.
+    pub unknown: u64,
+    /// Their attempts beyond the first.
+    pub retries: u64,
+    /// How often anything has met a held key on a shard that it leads.
+    pub conflicts: u64,
+    /// How often that has waited.
+    pub waits: u64,
+    /// Its attempts to finish one whose coordinator was silent.
+    pub recoveries: u64,
+    /// The keys of the connection's table that were met most often, with their counts.
+    pub keys: Vec<(Bytes, u64)>,
+}
+
 /// What INFO shows of a node: plain data, all of it as of now. What a node does not count is none, and INFO does not show it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct NodeFacts {
@@ -552,6 +580,8 @@ pub struct NodeFacts {
     pub net_output_bytes: Option<u64>,
     /// Keys that this node removed since their time was over, as leader of their shard.
     pub expired_keys: Option<u64>,
+    /// Its transactions across shards.
+    pub transactions: TransactionFacts,
     /// Clients that were closed for the memory that they held.
     pub evicted_clients: Option<u64>,
     /// Reads that found their key.

@@ -16,7 +16,7 @@ use crate::{
     command::{self, Call, Further, Keys, Run, Spec, call::wrappers, scan, scripting, select},
     connection::{
         acl::Rights,
-        changes, consumer,
+        changes, consumer, cross_shard,
         session::{Node, Port, Session},
         shared, watches,
     },
@@ -264,8 +264,13 @@ pub fn call_of(arguments: &[Bytes]) -> Option<Call> {
         &consumer::READ_LOG,
         &scan::FROM_KEY,
     ];
-    let spec = rows.into_iter().find(|spec| arguments.first().is_some_and(|name| name == spec.name))?;
+    let spec = rows.into_iter().chain(cross_shard::rows()).find(|spec| arguments.first().is_some_and(|name| name == spec.name))?;
     Some(Call::new(spec, arguments.to_vec()))
+}
+
+/// The transaction that has these words, whatever the first one is.
+pub(super) fn of_words(words: &[Bytes]) -> Call {
+    Call::new(&WRITE, [Bytes::from_static(WRITE.name.as_bytes())].into_iter().chain(words.iter().skip(1).cloned()).collect())
 }
 
 /// Where the parts of a transaction are among its arguments.
@@ -278,6 +283,7 @@ struct Parts {
 }
 
 fn parts(arguments: &[Bytes]) -> Option<Parts> {
+    let arguments = cross_shard::wire::without_head(arguments);
     let number = |position: usize| {
         let (database, number) = split_number(arguments.get(position)?)?;
         Some((database, usize::try_from(number).ok()?))
@@ -300,14 +306,24 @@ fn parts(arguments: &[Bytes]) -> Option<Parts> {
 
 /// The keys that a transaction watches, each with its database and what WATCH has replied. There are none for any other call.
 pub(crate) fn watched(call: &Call) -> impl Iterator<Item = (u8, &Bytes, u64)> {
-    let count = call.arguments.get(1).filter(|_| call.spec.keys.further == Further::InCalls).and_then(|count| split_number(count));
+    let count = call.arguments.get(1).filter(|_| is_transaction(call)).and_then(|count| split_number(count));
     let pairs = call.arguments.get(2..).unwrap_or_default().as_chunks().0.iter().take(count.map_or(0, |(_, count)| count as usize));
     pairs.filter_map(|[key, watched]| split_number(watched).map(|(database, watched)| (database, key, watched)))
 }
 
+/// Whether a call stands for the calls between MULTI and EXEC.
+pub fn is_transaction(call: &Call) -> bool {
+    call.spec.keys.further == Further::InCalls
+}
+
+/// Whether a call is a script, or a transaction with one.
+pub fn has_script(call: &Call) -> bool {
+    call.spec.group == "scripting" || (is_transaction(call) && calls_of(call).any(|call| call.spec.group == "scripting"))
+}
+
 /// The well-formed calls of a transaction, each in its database. Any other call is its own only one.
 pub(crate) fn calls_of(call: &Call) -> impl Iterator<Item = Call> {
-    let is_transaction = call.spec.keys.further == Further::InCalls;
+    let is_transaction = is_transaction(call);
     let ranges = is_transaction.then(|| parts(&call.arguments)).flatten().unwrap_or_default().calls;
     let parsed = ranges.into_iter().filter_map(|(database, range)| {
         let part = parse_part(call.arguments[range].to_vec()).ok()?;
@@ -367,6 +383,8 @@ pub(crate) fn part(call: &Call, view: &mut View<'_>) -> Result<Reply, Failure> {
     match result {
         Ok(reply) if matches!(call.spec.run, Run::Keyed { .. }) => Ok(reply),
         Ok(reply) => Ok(call.merge(vec![((0..call.key_positions().count()).collect(), reply)])),
+        // Amid a switchover, the other shards may still take their parts.
+        Err(Failure::Reply(error)) if error == ErrorReply::STANDBY && view.is_reserving() => Err(error.into()),
         // All of it together is too much: it is done whole, or not at all.
         Err(Failure::Reply(error)) if error != ErrorReply::TOO_MUCH_AT_ONCE || planted(Mistake::HalfTransaction) => {
             view.restore(before);

@@ -33,6 +33,8 @@ impl ErrorReply {
     /// The value of a field, an element of a list or an entry of a stream does not fit a log entry.
     pub const ELEMENT_TOO_LONG: ErrorReply =
         ErrorReply::fixed("ERR element exceeds maximum allowed size (just under 12 MiB): store it as a string, and refer to its key");
+    /// A client has written to a standby.
+    pub const STANDBY: ErrorReply = ErrorReply::fixed("READONLY this table is a standby: write to its primary, or promote it");
     /// The effects of a command exceed [`crate::limits::EFFECT_BYTES_MAX`], or [`crate::limits::STAGED_BYTES_MAX`] where they can be staged.
     pub const TOO_MUCH_AT_ONCE: ErrorReply = ErrorReply::fixed(
         "ERR command would write more than 12 MiB of keys and of changes to existing values, or more than 128 MiB in all: split it",
@@ -44,7 +46,7 @@ impl ErrorReply {
     pub const NO_SUCH_KEY: ErrorReply = ErrorReply::fixed("ERR no such key");
     /// The keys of one call lie in several slots.
     pub const CROSS_SLOT: ErrorReply = ErrorReply::fixed(
-        "CROSSSLOT Keys in request don't hash to the same slot: give them one hash tag, or use a KVCluster with spec.slots: One, or a standalone node created with --shards 1",
+        "CROSSSLOT Keys in request don't hash to the same slot: give them one hash tag, or use the plain port of a table with transactions: Table, or a standalone node created with --shards 1",
     );
     /// What RESTORE was given is no value.
     pub const BAD_FORMAT: ErrorReply = ErrorReply::fixed("ERR Bad data format");

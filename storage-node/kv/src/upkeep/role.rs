@@ -1,10 +1,13 @@
 //! The leader's step that gives a shard the role in the change stream that the catalog wants.
 
 use crate::{
-    Failure, StreamId, View,
+    Effect, Failure, Family, ReadError, StreamId, View,
     format::change_stream::{Position, Role, State, Takeover, end_of},
 };
-use strata_base::{Hlc, StreamRole};
+use strata_base::{
+    Hlc, StreamRole,
+    planted::{Mistake, planted},
+};
 
 /// What the catalog wants of a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,11 +72,22 @@ impl Wanted {
 }
 
 /// The leader's step: brings the shard's state to what is wanted, and returns it.
+///
+/// The stored effects of a transaction across shards fit only the role in which they were evaluated. So the step fails with
+/// [`ReadError::Held`] until the shard has no holds, unless the shard was restored.
 pub fn settle(view: &mut View<'_>, wanted: &Wanted) -> Result<State, Failure> {
     let old = view.stored_stream()?;
     if wanted.is_met_by(&old) {
         return Ok(old);
     }
     let next = wanted.next(old, view.hlc(), view.is_empty());
+    let is_restored = old.stream != next.stream;
+    if is_restored && next.role == Role::Standby {
+        // The stream brings their effects.
+        let rows = view.holds().row_keys().filter(|_| !planted(Mistake::StandbyResolvesIntents));
+        view.write_reserved(rows.map(|key| Effect::Delete { family: Family::Meta, key }), []);
+    } else if !(view.holds().is_empty() || (is_restored && old.role == Role::Primary)) {
+        return Err(ReadError::Held(None).into());
+    }
     view.put_stream(&next).map(|()| next)
 }

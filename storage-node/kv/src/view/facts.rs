@@ -178,6 +178,9 @@ pub trait LocalNode: std::fmt::Debug + Sync {
     /// Counts the lookups of a command, for INFO.
     fn count_lookups(&self, lookups: Lookups);
 
+    /// Counts that a command has met a key which a transaction across shards holds or waits for, and whether it waits for that.
+    fn count_conflict(&self, table: TableId, meta_key: Option<&[u8]>, waits: bool);
+
     /// Counts keys that were removed since their time was over, for INFO.
     fn count_expired(&self, keys: u64);
 }

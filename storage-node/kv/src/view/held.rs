@@ -12,29 +12,48 @@ use crate::{
     protocol::publication::Publication,
 };
 use bytes::Bytes;
-use std::{cell::Cell, collections::BTreeSet, sync::Arc};
+use std::{cell::Cell, collections::BTreeMap, sync::Arc};
 
 /// The memory of a held key or of a publication beside its own bytes. It also covers their lengths in an intent.
 const ITEM_BYTES: usize = 96;
 
+/// Says of a meta key whose record was just read whether no transaction can have held it.
+pub type ClearCheck<'a> = dyn Fn(&[u8]) -> bool + 'a;
+
 /// What a command knows of holds.
 pub(super) struct Access<'a> {
     table: &'a Holds,
+    /// Stands in for the table outside the leader's queue.
+    is_clear: Option<&'a ClearCheck<'a>>,
     reservation: Option<Box<Reservation>>,
     pub(super) change: Option<Box<HoldChange>>,
 }
 
 impl Default for Access<'_> {
     fn default() -> Self {
-        Access { table: &NO_HOLDS, reservation: None, change: None }
+        Access { table: &NO_HOLDS, is_clear: None, reservation: None, change: None }
+    }
+}
+
+impl Access<'_> {
+    /// Within a hold: when the key that was looked up last was first held, in milliseconds since the Unix epoch.
+    pub(super) fn held_since_ms(&self) -> Option<u64> {
+        self.reservation.as_ref().map(|reservation| reservation.now_ms)
+    }
+
+    /// Whether the hold of another transaction keeps the command from a key.
+    fn blocks(&self, meta_key: &[u8], is_shared: bool) -> bool {
+        self.table.blocks(meta_key, is_shared) && self.reservation.as_ref().is_none_or(|own| !own.keys.contains_key(meta_key))
     }
 }
 
 /// A hold while its calls are evaluated.
 struct Reservation {
     is_shared: bool,
-    /// Every key that they have looked up, declared or not.
-    keys: BTreeSet<Bytes>,
+    /// Every key that they have looked up, with the time at which they first did. No key expires for them after that.
+    keys: BTreeMap<Bytes, u64>,
+    /// That time of the key that was looked up last.
+    now_ms: u64,
     /// The earliest expire time that they have found not to be past.
     first_expiry_ms: Cell<u64>,
 }
@@ -46,13 +65,29 @@ impl<'a> View<'a> {
         self
     }
 
+    /// The same view for a read that cannot see the leader's holds.
+    pub fn with_clear_check(mut self, is_clear: &'a ClearCheck<'a>) -> View<'a> {
+        self.access.is_clear = Some(is_clear);
+        self
+    }
+
+    /// The command has read the record of a key.
+    pub(super) fn check_clear(&self, meta_key: &Bytes) -> Result<(), ReadError> {
+        if self.access.is_clear.is_none_or(|is_clear| is_clear(meta_key)) { Ok(()) } else { Err(ReadError::Held(Some(meta_key.clone()))) }
+    }
+
+    /// [Loads](Holds::load) the holds of the shard's rows.
+    pub fn load_holds(&self) -> Result<Holds, ReadError> {
+        Holds::load(&self.layered())
+    }
+
     pub(crate) fn holds(&self) -> &'a Holds {
         self.access.table
     }
 
     /// Whether any transaction holds a key. Upkeep passes over such keys.
     pub(crate) fn is_held(&self, meta_key: &[u8]) -> bool {
-        self.access.table.blocks(meta_key, false)
+        self.access.blocks(meta_key, false)
     }
 
     /// Whether stored effects change the summaries of the payload that has this row. None of its slabs may come home then.
@@ -67,11 +102,12 @@ impl<'a> View<'a> {
 
     /// The command looks a key up.
     pub(super) fn touch(&mut self, meta_key: &Bytes) -> Result<(), ReadError> {
-        let Access { table, reservation, .. } = &mut self.access;
-        if table.blocks(meta_key, reservation.as_ref().is_none_or(|reservation| reservation.is_shared)) {
+        if self.access.blocks(meta_key, self.access.reservation.as_ref().is_none_or(|reservation| reservation.is_shared)) {
             return Err(ReadError::Held(Some(meta_key.clone())));
         }
-        reservation.iter_mut().for_each(|reservation| _ = reservation.keys.insert(meta_key.clone()));
+        if let Some(reservation) = &mut self.access.reservation {
+            reservation.now_ms = *reservation.keys.entry(meta_key.clone()).or_insert(self.hlc.millis());
+        }
         Ok(())
     }
 
@@ -98,12 +134,12 @@ impl<'a> View<'a> {
         self.access.reservation.is_some()
     }
 
-    /// Runs `evaluate` in private, and returns its result with a hold on all keys that it has looked up. The view keeps no effect.
-    ///
-    /// `evaluate` undoes its own effects if it fails.
+    /// Runs `evaluate` in private, behind the calls of an `earlier` hold. Returns its result with a hold on all keys that any of them has
+    /// looked up. The view keeps no effect.
     pub(crate) fn reserve_keys<R>(
         &mut self,
         is_shared: bool,
+        earlier: Option<(&Hold, &Draft)>,
         evaluate: impl FnOnce(&mut View<'a>) -> Result<R, Failure>,
     ) -> Result<(R, Hold), Failure> {
         // The rows of a staged write would be applied before the transaction is decided.
@@ -111,23 +147,31 @@ impl<'a> View<'a> {
             self.facts.staging = Staging::Off;
         }
         let permit = Permit(self.random());
-        self.access.reservation = Some(Box::new(Reservation { is_shared, keys: BTreeSet::new(), first_expiry_ms: Cell::new(u64::MAX) }));
-        let result = evaluate(self);
+        let mut reservation = Reservation { is_shared, keys: BTreeMap::new(), now_ms: self.now_ms(), first_expiry_ms: Cell::new(u64::MAX) };
+        if let Some((hold, draft)) = earlier {
+            reservation.keys = hold.keys.iter().cloned().zip(draft.held_since_ms.iter().copied()).collect();
+            reservation.first_expiry_ms.set(draft.valid_until_ms);
+            self.write_reserved(draft.effects.iter().cloned(), draft.told.iter().cloned());
+            self.require_tick_for(draft);
+        }
+        self.access.reservation = Some(Box::new(reservation));
+        let result = evaluate(self).inspect_err(|_| self.undo());
         let Reservation { mut keys, first_expiry_ms, .. } = *self.access.reservation.take().expect("it was just set");
         let result = result?;
 
         let (effects, told) = self.take_effects();
-        let is_on_held_key = |effect: &Effect| record_of(effect).is_none_or(|key| keys.contains(key));
+        let is_on_held_key = |effect: &Effect| record_of(effect).is_none_or(|key| keys.contains_key(key));
         assert!(effects.iter().all(is_on_held_key), "a call that may span shards writes only records that it has looked up");
-        keys.extend(effects.iter().filter_map(slabs_of));
+        keys.extend(effects.iter().filter_map(slabs_of).map(|marker| (marker, 0)));
         // Readers pass a shared hold, and may see a key expire that this transaction has seen alive.
         let valid_until_ms = if is_shared { first_expiry_ms.get() } else { u64::MAX };
-        let draft = Draft { permit, effects, told, needs_tick: self.needs_tick.take(), valid_until_ms };
+        let (keys, held_since_ms): (Vec<Bytes>, Vec<u64>) = keys.into_iter().unzip();
+        let draft = Draft { permit, effects, told, needs_tick: self.needs_tick.take(), valid_until_ms, held_since_ms };
         let bytes = size_of_hold(&keys, &draft);
         if bytes > if draft.has_effects() { self.facts.effect_bytes_max } else { limits::HELD_BYTES_MAX } {
             return Err(TOO_LARGE.into());
         }
-        Ok((result, Hold { keys: keys.into_iter().collect(), is_shared, bytes, stage: Stage::Open(Arc::new(draft)) }))
+        Ok((result, Hold { keys: keys.into(), is_shared, bytes, stage: Stage::Open(Arc::new(draft)) }))
     }
 
     /// Takes back what the command has written. The ids of its payloads stay taken.
@@ -152,6 +196,15 @@ impl<'a> View<'a> {
     /// The answer makes the reads of a draft count. If they took a key for expired, it [needs a tick](super::Evaluation::needs_tick).
     pub(crate) fn require_tick_for(&mut self, draft: &Draft) {
         self.needs_tick.set(self.needs_tick.get() || draft.needs_tick);
+    }
+
+    /// A Hold that does not wait has met another one.
+    pub(crate) fn count_conflict(&self, meta_key: Option<&[u8]>) {
+        self.facts
+            .node
+            .filter(|_| !self.facts.is_prefetch)
+            .into_iter()
+            .for_each(|(node, table)| node.count_conflict(table, meta_key, false));
     }
 
     pub(crate) fn change_holds(&mut self, change: HoldChange) {
@@ -180,7 +233,7 @@ fn slabs_of(effect: &Effect) -> Option<Bytes> {
     Prefix::of(slab::split_index_key(key)?.1).map(slab::payload_marker)
 }
 
-fn size_of_hold(keys: &BTreeSet<Bytes>, draft: &Draft) -> usize {
+fn size_of_hold(keys: &[Bytes], draft: &Draft) -> usize {
     let items = keys.iter().map(Bytes::len).chain(draft.told.iter().map(|told| told.channel.len() + told.message.len()));
     items.map(|bytes| bytes + ITEM_BYTES).chain(draft.effects.iter().map(Effect::size)).sum()
 }

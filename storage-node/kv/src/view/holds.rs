@@ -35,6 +35,8 @@ pub(crate) struct Draft {
     pub(crate) needs_tick: bool,
     /// The last millisecond in which the calls would still read the same.
     pub(crate) valid_until_ms: u64,
+    /// When each key of the hold was taken, in milliseconds since the Unix epoch.
+    pub(crate) held_since_ms: Vec<u64>,
 }
 
 impl Draft {
@@ -63,6 +65,12 @@ pub(crate) struct Hold {
     pub(crate) stage: Stage,
 }
 
+impl Hold {
+    fn held_keys(&self) -> HeldKeys {
+        HeldKeys { keys: self.keys.clone(), is_shared: self.is_shared }
+    }
+}
+
 /// What the evaluation of a request does to the table.
 #[derive(Debug, PartialEq, Eq)]
 pub struct HoldChange(pub(crate) TransactionId, pub(crate) Transition);
@@ -84,6 +92,24 @@ pub(crate) enum Transition {
     Forget,
 }
 
+/// The keys of one hold.
+#[derive(Clone, Debug)]
+pub struct HeldKeys {
+    /// Meta keys.
+    pub keys: Arc<[Bytes]>,
+    /// Whether readers pass them.
+    pub is_shared: bool,
+}
+
+/// What a [`HoldChange`] has done to keys. A hold that was extended has both.
+#[derive(Debug, Default)]
+pub struct KeyChange {
+    /// Those of the hold that has begun.
+    pub taken: Option<HeldKeys>,
+    /// Those of the hold that has ended.
+    pub released: Option<HeldKeys>,
+}
+
 /// A row whose coordinator may have died.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Orphan {
@@ -91,6 +117,14 @@ pub enum Orphan {
     Intent(TransactionId, u16),
     /// A commit row.
     Commit(Commit),
+}
+
+impl Orphan {
+    /// Its transaction.
+    pub fn id(&self) -> TransactionId {
+        let (Orphan::Intent(id, _) | Orphan::Commit(Commit { id, .. })) = self;
+        *id
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -107,10 +141,13 @@ pub struct Holds {
     commits: BTreeMap<TransactionId, (u16, Vec<u16>, u64)>,
     keys: BTreeMap<Bytes, Holders>,
     bytes: usize,
+    /// The shard's part of its node's memory, in bytes, if it has one.
+    share_bytes: Option<usize>,
 }
 
 /// The table of a shard in which nothing is held.
-pub(super) static NO_HOLDS: Holds = Holds { holds: BTreeMap::new(), commits: BTreeMap::new(), keys: BTreeMap::new(), bytes: 0 };
+pub(super) static NO_HOLDS: Holds =
+    Holds { holds: BTreeMap::new(), commits: BTreeMap::new(), keys: BTreeMap::new(), bytes: 0, share_bytes: None };
 
 impl Holds {
     /// The table of a new leader, which must not serve without it. All rows count as orphans at once.
@@ -147,6 +184,40 @@ impl Holds {
         self.holds.is_empty()
     }
 
+    /// The size of all keys and drafts.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Bounds that size. One hold may exceed it, if it is alone.
+    pub fn set_memory_share(&mut self, bytes: usize) {
+        self.share_bytes = Some(bytes);
+    }
+
+    /// The keys of each hold.
+    pub fn held_keys(&self) -> impl Iterator<Item = HeldKeys> {
+        self.holds.values().map(|(hold, _)| hold.held_keys())
+    }
+
+    /// Whether the shard has an intent or a commit row.
+    pub fn has_rows(&self) -> bool {
+        self.row_keys().next().is_some()
+    }
+
+    /// The keys of all intents and commit rows.
+    pub(crate) fn row_keys(&self) -> impl Iterator<Item = Bytes> {
+        [RowKind::Intent, RowKind::Commit].into_iter().flat_map(|kind| self.numbers(kind).into_iter().map(move |number| kind.key(number)))
+    }
+
+    /// Whether any hold or commit row has reached its time.
+    pub fn has_overdue(&self, now_ms: u64) -> bool {
+        self.holds
+            .values()
+            .map(|(_, due_ms)| due_ms)
+            .chain(self.commits.values().map(|(.., due_ms)| due_ms))
+            .any(|due_ms| *due_ms <= now_ms)
+    }
+
     /// Whether a hold keeps others from a key. Readers, for which `is_shared` is set, pass shared holds.
     pub fn blocks(&self, meta_key: &[u8], is_shared: bool) -> bool {
         self.keys.get(meta_key).is_some_and(|holders| !(holders.is_shared && is_shared))
@@ -165,42 +236,53 @@ impl Holds {
         self.commits.get(&id).map(|(number, ..)| *number)
     }
 
-    pub(crate) fn has_room_for(&self, bytes: usize) -> bool {
-        self.holds.len() < limits::HOLDS_MAX.into() && self.bytes + bytes <= limits::HELD_BYTES_MAX
+    /// Whether a transaction may have a hold of this size, in place of any that it has.
+    pub(crate) fn has_room_for(&self, id: TransactionId, bytes: usize) -> bool {
+        let (own_count, own_bytes) = self.get(id).map_or((0, 0), |own| (1, own.bytes));
+        let (others, bytes_max) = (self.holds.len() - own_count, self.share_bytes.unwrap_or(usize::MAX).min(limits::HELD_BYTES_MAX));
+        others == 0 || (others < limits::HOLDS_MAX.into() && self.bytes - own_bytes + bytes <= bytes_max)
     }
 
     /// The lowest number that no row of a kind has.
     pub(crate) fn free_number(&self, kind: RowKind) -> Option<u16> {
-        let of_intent = |(hold, _): &(Hold, u64)| if let Stage::Prepared { number, .. } = hold.stage { Some(number) } else { None };
-        let taken: BTreeSet<u16> = match kind {
-            RowKind::Intent => self.holds.values().filter_map(of_intent).collect(),
-            RowKind::Commit => self.commits.values().map(|(number, ..)| *number).collect(),
-        };
+        let taken = self.numbers(kind);
         (0..limits::HOLDS_MAX).find(|number| !taken.contains(number))
     }
 
-    /// Takes the change of an evaluation that counts. Returns the keys of the hold that it ends, if any.
-    pub fn apply(&mut self, HoldChange(id, transition): HoldChange, now_ms: u64) -> Option<Arc<[Bytes]>> {
-        let due_ms = now_ms + limits::HOLD_MILLIS;
-        match transition {
-            Transition::Grant(hold) => self.grant(id, hold, due_ms),
-            Transition::Renew => self.holds.get_mut(&id)?.1 = due_ms,
-            Transition::Prepare { number, anchor } => {
-                let (hold, due) = self.holds.get_mut(&id)?;
-                (hold.stage, *due) = (Stage::Prepared { number, anchor }, due_ms);
-            }
-            Transition::Commit { number, slots } => {
-                self.commits.insert(id, (number, slots, due_ms));
-                return self.release(id);
-            }
-            Transition::Release => return self.release(id),
-            Transition::Forget => drop(self.commits.remove(&id)),
+    fn numbers(&self, kind: RowKind) -> BTreeSet<u16> {
+        let of_intent = |(hold, _): &(Hold, u64)| if let Stage::Prepared { number, .. } = hold.stage { Some(number) } else { None };
+        match kind {
+            RowKind::Intent => self.holds.values().filter_map(of_intent).collect(),
+            RowKind::Commit => self.commits.values().map(|(number, ..)| *number).collect(),
         }
-        None
+    }
+
+    /// Takes the change of an evaluation that counts.
+    pub fn apply(&mut self, HoldChange(id, transition): HoldChange, now_ms: u64) -> KeyChange {
+        let (mut change, due_ms) = (KeyChange::default(), now_ms + limits::HOLD_MILLIS);
+        match (transition, self.holds.get_mut(&id)) {
+            (Transition::Grant(hold), _) => {
+                change = KeyChange { taken: Some(hold.held_keys()), released: self.release(id) };
+                self.grant(id, hold, due_ms);
+            }
+            (Transition::Renew, Some((_, due))) => *due = due_ms,
+            (Transition::Renew, None) => {}
+            (Transition::Prepare { number, anchor }, Some((hold, due))) => {
+                (hold.stage, *due) = (Stage::Prepared { number, anchor }, due_ms)
+            }
+            (Transition::Prepare { .. }, None) => unreachable!("no hold lapses while a request is evaluated"),
+            (Transition::Commit { number, slots }, _) => {
+                self.commits.insert(id, (number, slots, due_ms));
+                change.released = self.release(id);
+            }
+            (Transition::Release, _) => change.released = self.release(id),
+            (Transition::Forget, _) => drop(self.commits.remove(&id)),
+        }
+        change
     }
 
     /// Ends the open holds that nobody has renewed, and returns the keys of each.
-    pub fn lapse(&mut self, now_ms: u64) -> Vec<Arc<[Bytes]>> {
+    pub fn lapse(&mut self, now_ms: u64) -> Vec<HeldKeys> {
         let overdue = self.holds.iter().filter(|(_, (hold, due_ms))| *due_ms <= now_ms && matches!(hold.stage, Stage::Open(_)));
         let ids: Vec<TransactionId> = overdue.map(|(id, _)| *id).collect();
         ids.into_iter().filter_map(|id| self.release(id)).collect()
@@ -230,8 +312,8 @@ impl Holds {
         self.holds.insert(id, (hold, due_ms));
     }
 
-    fn release(&mut self, id: TransactionId) -> Option<Arc<[Bytes]>> {
-        let (Hold { keys, bytes, .. }, _) = self.holds.remove(&id)?;
+    fn release(&mut self, id: TransactionId) -> Option<HeldKeys> {
+        let (Hold { keys, is_shared, bytes, .. }, _) = self.holds.remove(&id)?;
         self.bytes -= bytes;
         for key in keys.iter() {
             let Entry::Occupied(mut holders) = self.keys.entry(key.clone()) else { unreachable!("each key of a hold is listed") };
@@ -240,6 +322,6 @@ impl Holds {
                 holders.remove();
             }
         }
-        Some(keys)
+        Some(HeldKeys { keys, is_shared })
     }
 }

@@ -29,6 +29,7 @@ impl View<'_> {
         }
         self.touch(meta_key)?;
         let value = self.rows().get(Family::Meta, meta_key)?;
+        self.check_clear(meta_key)?;
         let record = value.map(|value| Record::decode(meta_key, &value)).transpose()?;
         (self.last, self.is_last_counted) = (Some((meta_key.clone(), record.clone())), false);
         Ok(record)

@@ -49,9 +49,8 @@ impl View<'_> {
 
     /// Refuses a client's write to a standby. `is_write` is asked only where the shard may have a stream.
     pub(crate) fn check_role(&mut self, is_write: impl FnOnce() -> bool) -> Result<(), Failure> {
-        const READ_ONLY: ErrorReply = ErrorReply::fixed("READONLY this table is a standby: write to its primary, or promote it");
         let is_refused = self.facts.may_stream && is_write() && self.role()? == Role::Standby;
-        if is_refused { Err(READ_ONLY.into()) } else { Ok(()) }
+        if is_refused { Err(ErrorReply::STANDBY.into()) } else { Ok(()) }
     }
 
     /// Refuses to take the change stream for a stored one, which would look empty.

@@ -4,13 +4,28 @@ mod time;
 
 pub(crate) use time::ScriptTime;
 
-use crate::{ErrorReply, LocalNode};
+use crate::{ErrorReply, Failure, LocalNode, Reply};
 use bytes::Bytes;
 use std::{
     any::Any,
     sync::{Arc, atomic::AtomicBool},
 };
 use strata_lua::{CpuClock, Memory};
+
+/// Evaluates the words of a call in a database, wherever its keys lie. A [`Failure::Read`] ends the script.
+pub(crate) type Remote<'a> = dyn Fn(u8, Vec<Bytes>) -> Result<Reply, Failure> + 'a;
+
+/// Which keys the scripts of a command may use.
+#[derive(Clone, Copy, Default)]
+pub(crate) enum Reach<'a> {
+    /// Those in the slot of their declared keys. Any other is an error that they may catch.
+    #[default]
+    Slot,
+    /// Likewise, but any other key ends the command with [`ReadError::OtherSlots`](crate::ReadError::OtherSlots).
+    SlotForNow,
+    /// All keys of the table. The view is a coordinator's, and has no data.
+    Table(&'a Remote<'a>),
+}
 
 /// The allowance that a script asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -106,6 +106,13 @@ impl View<'_> {
         Ok(record)
     }
 
+    /// Fails while the record of a key or its frozen payload lies in the bucket.
+    pub(crate) fn require_payload(&mut self, key: &[u8]) -> Result<(), ReadError> {
+        let mut gathered = Gathered::default();
+        self.gather_key(key, true, &mut gathered)?;
+        if gathered.len() == 0 { Ok(()) } else { Err(ReadError::Frozen(gathered.into())) }
+    }
+
     /// Adds the slabs of those words that name a field or a member of a key's collection.
     pub(crate) fn gather_names(&self, key: &[u8], record: &Record, words: &[Bytes], gathered: &mut Gathered) -> Result<(), ReadError> {
         let named = self.members(key, record).filter(|members| matches!(members.kind(), Kind::Hash | Kind::Set | Kind::SortedSet));

@@ -1,4 +1,4 @@
-//! What commands and upkeep do around holds, and what a plan takes. Effects are applied at once here.
+//! What commands and upkeep do around holds. Effects are applied at once here.
 
 use crate::{
     parse, transaction,
@@ -10,7 +10,7 @@ use strata_base::{FeatureLevel, Hlc};
 use strata_kv::{
     Evaluation, Facts, Failure, Overlay, ReadError, Reply, View,
     command::Call,
-    connection::cross_shard::{self, Answer, Claim, Coordinator, Manner, Next, Outcome, Plan, Request, Step, Verdict, Waiters},
+    connection::cross_shard::{self, Answer, Claim, Request, Step, Waiters},
     format::{intent::TransactionId, record},
     limits,
     testing::TieredShard,
@@ -24,15 +24,15 @@ use strata_kv::{
     },
 };
 
-struct Leader {
-    shard: TieredShard,
-    holds: Holds,
+pub struct Leader {
+    pub shard: TieredShard,
+    pub holds: Holds,
     /// That of the last evaluation, without its effects.
-    last: Evaluation,
+    pub last: Evaluation,
 }
 
 impl Leader {
-    fn with(lines: &[&str]) -> Leader {
+    pub fn with(lines: &[&str]) -> Leader {
         let facts = Facts { level: FeatureLevel::NEWEST, ..Facts::default() };
         let shard = TieredShard { facts, hlc: Hlc::from_millis(1_000_000), ..TieredShard::default() };
         let mut leader = Leader { shard, holds: Holds::default(), last: Evaluation::default() };
@@ -40,7 +40,7 @@ impl Leader {
         leader
     }
 
-    fn run<R>(&mut self, run: impl FnOnce(&mut View<'_>) -> Result<R, Failure>) -> Result<R, Failure> {
+    pub fn run<R>(&mut self, run: impl FnOnce(&mut View<'_>) -> Result<R, Failure>) -> Result<R, Failure> {
         let (mut overlay, hlc) = (Overlay::default(), self.shard.hlc.next(0));
         let facts = Facts { counts: self.shard.tablet.counts, random: hlc.as_u64(), ..self.shard.facts };
         let mut view = View::with_facts(&self.shard.tablet, &mut overlay, hlc, facts).with_holds(&self.holds);
@@ -61,7 +61,7 @@ impl Leader {
     }
 
     fn try_hold(&mut self, id: u128, call: Call) -> Result<Answer, Failure> {
-        self.request(id, Step::Hold { is_shared: !call.spec.is_write(), call: Arc::new(call), waits: false })
+        self.request(id, Step::Hold { is_shared: !call.spec.is_write(), call: Arc::new(call), waits: false, permit: None })
     }
 
     fn hold(&mut self, id: u128, lines: &[&str]) -> (Permit, Vec<Reply>) {
@@ -83,7 +83,7 @@ impl Leader {
         self.shard.check().expect("the tablet is sound");
     }
 
-    fn pass(&mut self, millis: u64) {
+    pub fn pass(&mut self, millis: u64) {
         self.shard.hlc = Hlc::from_millis(self.shard.hlc.millis() + millis);
     }
 
@@ -100,12 +100,6 @@ fn held(key: &str) -> Result<Reply, Failure> {
 
 fn bulk(text: &str) -> Reply {
     Reply::Bulk(Bytes::copy_from_slice(text.as_bytes()))
-}
-
-fn plan(lines: &[&str]) -> Result<Plan, String> {
-    let fill = |line: &&str| line.replace('A', &key(0)).replace('B', &key(1));
-    Plan::of(&transaction(None, &lines.iter().map(fill).collect::<Vec<_>>()), |slot| shard_of(slot).1)
-        .map_err(|error| error.text().to_owned())
 }
 
 #[test]
@@ -138,7 +132,7 @@ fn a_reader_begins_again_if_a_key_has_expired_under_its_hold() {
     let permits = [(1, "GET a"), (2, "HGET h f")].map(|(id, line)| (id, leader.hold(id, &[line]).0));
     leader.pass(11);
     for (id, permit) in permits {
-        assert_eq!(leader.request(id, Step::Prepare { permit, anchor: 0 }), Ok(Answer::Lost));
+        assert_eq!(leader.request(id, Step::Release { permit }), Ok(Answer::Lost));
     }
 }
 
@@ -149,7 +143,7 @@ fn a_reader_that_has_seen_a_key_expire_waits_for_an_entry() {
     leader.pass(11);
     let (permit, replies) = leader.hold(1, &["GET a"]);
     assert_eq!((replies, leader.last.needs_tick), (vec![Reply::Null], false));
-    assert!(matches!(leader.request(1, Step::Prepare { permit, anchor: 0 }), Ok(Answer::Done(_))) && leader.last.needs_tick);
+    assert!(matches!(leader.request(1, Step::Release { permit }), Ok(Answer::Done(_))) && leader.last.needs_tick);
 }
 
 #[test]
@@ -284,31 +278,6 @@ fn a_flush_waits_for_all_holds_and_no_later_hold_passes_it() {
     waiters.park("later", Claim::of(&later, false), places[1], 0);
     waiters.note_released(&[record::meta_key(b"b")]);
     assert_eq!(waiters.wake(&leader.holds), None);
-    leader.holds.lapse(u64::MAX).iter().for_each(|keys| waiters.note_released(keys));
+    leader.holds.lapse(u64::MAX).iter().for_each(|held| waiters.note_released(&held.keys));
     assert_eq!(Vec::from_iter(std::iter::from_fn(|| waiters.wake(&leader.holds)).map(|(name, _)| name)), ["flush", "later"]);
-}
-
-#[test]
-fn a_plan_names_the_call_that_cannot_span_shards() {
-    for (line, expected) in [
-        ("rename A B", "CROSSSLOT in a transaction across shards, 'rename' needs keys of exactly one slot: give them one hash tag"),
-        ("flushall", "ERR 'flushall' cannot be part of a transaction across shards: send it by itself"),
-        ("lock A me 5", "ERR 'lock' cannot be part of a transaction across shards: send it by itself"),
-        ("withlock A 1 incr A", "ERR 'withlock' cannot be part of a transaction across shards: send it by itself"),
-    ] {
-        assert_eq!(plan(&["get B", line]).err().as_deref(), Some(expected));
-    }
-}
-
-#[test]
-fn a_write_that_one_shard_refuses_discards_the_transaction() {
-    let mut leader = Leader::with(&[&format!("LOCK {} me 1000", key(1))]);
-    let Next::Ask(coordinator, requests) = Coordinator::begin(TransactionId(1), plan(&["mset A 1 B 2"]).expect("it spans"), Manner::AtOnce)
-    else {
-        panic!("it asks for holds")
-    };
-    let outcomes = (0..).zip(requests).map(|(id, request)| Outcome::Answer(leader.request(id, request.step).expect("it is held")));
-    let Next::End(Verdict::Reply(Reply::Error(error)), aborts) = coordinator.hear(outcomes.collect()) else { panic!("it ends") };
-    assert!(error.text().starts_with("EXECABORT Transaction discarded because of: LOCKED"), "{error}");
-    assert!(matches!(&aborts[..], [Request { step: Step::Abort, .. }, Request { step: Step::Abort, .. }]));
 }

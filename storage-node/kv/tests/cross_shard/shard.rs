@@ -118,7 +118,7 @@ impl Shard {
 
     /// Ends what has waited too long, and returns the rows that need a recovery.
     pub fn tick(&mut self, now_ms: u64, rng: &mut Rng) -> Vec<Orphan> {
-        self.holds.lapse(now_ms).iter().for_each(|keys| self.waiters.note_released(keys));
+        self.holds.lapse(now_ms).iter().for_each(|held| self.waiters.note_released(&held.keys));
         let overdue = self.waiters.take_overdue(now_ms);
         self.outbox.extend(overdue.into_iter().map(|message| (message.sender, Heard::Outcome(Outcome::NotDone))));
         self.wake(now_ms, rng);
@@ -144,7 +144,9 @@ impl Shard {
         self.log.extend((!entry.effects.is_empty()).then_some(entry));
         let applied = self.log.last().filter(|_| self.mutant != Some(Mutant::CommandHlcForEntryHlc)).map_or(Hlc::ZERO, |entry| entry.hlc);
         self.outbox.extend(replies.into_iter().map(|(sender, heard)| match heard {
-            Heard::Outcome(Outcome::Answer(answer)) => (sender, Heard::Outcome(Outcome::Answer(answer.stamped(applied)))),
+            Heard::Outcome(Outcome::Answer(answer)) => {
+                (sender, Heard::Outcome(Outcome::of(cross_shard::stamped(answer.into_reply(), applied))))
+            }
             heard => (sender, heard),
         }));
         true
@@ -201,8 +203,8 @@ impl Shard {
         if !evaluation.effects.is_empty() {
             self.open.entry.effects.extend([Effect::Command { hlc }].into_iter().chain(evaluation.effects).chain(mark));
         }
-        let released = evaluation.holds.and_then(|change| self.holds.apply(*change, now_ms));
-        released.iter().for_each(|keys| self.waiters.note_released(keys));
+        let released = evaluation.holds.and_then(|change| self.holds.apply(*change, now_ms).released);
+        released.iter().for_each(|held| self.waiters.note_released(&held.keys));
         Ok(heard)
     }
 
@@ -213,16 +215,17 @@ impl Shard {
 
     fn waits_for_log(&self, body: &Body, heard: &Heard, has_effects: bool) -> bool {
         let (Body::Request(request), Heard::Outcome(Outcome::Answer(answer))) = (body, heard) else { return true };
+        let needs_quorum = cross_shard::needs_quorum(&answer.clone().into_reply());
         let skipping_mutant = match request.step {
             Step::Inquire => Mutant::InquiryWithoutBarrier,
             Step::Prepare { .. } if has_effects => Mutant::PrepareAnsweredOnReceipt,
-            Step::Prepare { .. } => Mutant::ReleaseWithoutBarrier,
+            Step::Release { .. } => Mutant::ReleaseWithoutBarrier,
             Step::Decide { .. } if has_effects => Mutant::DecideAnsweredOnReceipt,
             Step::Decide { .. } if *answer == Answer::Aborted => Mutant::RefusalWithoutBarrier,
             Step::Resolve => Mutant::ResolveAnsweredOnReceipt,
-            _ => return answer.needs_quorum(),
+            _ => return needs_quorum,
         };
-        answer.needs_quorum() && self.mutant != Some(skipping_mutant)
+        needs_quorum && self.mutant != Some(skipping_mutant)
     }
 }
 

@@ -222,6 +222,7 @@ impl World {
                 self.ask(Some(coordinator), task, requests.into_iter().map(|request| (request.slot, Body::Request(request))).collect());
                 Ok(())
             }
+            Next::Held(coordinator, replies) => self.follow(coordinator.commit(Reply::Array(replies)), task),
             Next::End(verdict, requests) => {
                 self.tell(requests);
                 task.map_or(Ok(()), |task| self.end_attempt(task, verdict))
@@ -232,14 +233,14 @@ impl World {
     fn end_attempt(&mut self, task: Task, verdict: Verdict) -> Result<(), String> {
         let number = task.number;
         match verdict {
-            Verdict::Reply(Reply::Array(replies)) => {
+            Verdict::Committed(Reply::Array(replies)) => {
                 if self.history[number].appends.iter().any(|key| !self.value(*key).contains(&number)) {
                     return Err(format!("operation {number} is acknowledged before the log of each shard has it"));
                 }
                 let lists = if let Reply::Array(values) = &replies[0] { values.iter().map(list_of).collect() } else { Vec::new() };
                 self.history[number].fate = Fate::Done { ended_ms: self.now_ms, lists };
             }
-            Verdict::Reply(other) => return Err(format!("operation {number} gave {other:?}")),
+            Verdict::Committed(other) | Verdict::Aborted(other) => return Err(format!("operation {number} gave {other:?}")),
             Verdict::Retry(manner) => self.attempt(task, manner),
             Verdict::Unknown => {}
         }
@@ -336,7 +337,7 @@ impl World {
             return self.follow(coordinator.hear(heard.into_iter().map(outcome).collect()), task);
         }
         let verdict = match heard.into_iter().next().flatten() {
-            Some(Heard::Plain(reply)) => Verdict::Reply(Reply::Array(vec![reply])),
+            Some(Heard::Plain(reply)) => Verdict::Committed(Reply::Array(vec![reply])),
             Some(Heard::Outcome(_)) => Verdict::Retry(Manner::AtOnce),
             None => Verdict::Unknown,
         };

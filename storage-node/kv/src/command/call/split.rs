@@ -2,7 +2,8 @@
 //!
 //! MGET, MSET, DEL, UNLINK, EXISTS and TOUCH are cut by the slots of their keys. Each part is atomic, the whole is not: what every Redis
 //! Cluster client does on its own side. Whatever must be atomic (MSETNX, RENAME, COPY) is refused where its keys lie in several slots, as in
-//! a cluster, even if one shard has all of them: shards are split as they grow, and a call must not begin to fail then.
+//! a cluster, even if one shard has all of them: shards are split as they grow, and a call must not begin to fail then. Where it
+//! [spans shards](Call::spans_shards), it becomes a [transaction](crate::connection::cross_shard) instead.
 
 use crate::{
     ErrorReply, Reply,
@@ -25,9 +26,9 @@ pub struct Part {
 impl Call {
     /// Cuts a call of [`Run::Keyed`] by shards, in the order of their first keys. `shard_of` numbers the shard of a slot.
     pub fn split(&self, shard_of: impl Fn(u16) -> usize) -> Result<Vec<Part>, ErrorReply> {
-        let (Run::Keyed { split: Split::PerShard(_), .. }, true) = (self.spec.run, self.wrappers.is_empty()) else {
+        if self.merging().is_none() || !self.wrappers.is_empty() {
             return Ok(self.whole_for(shard_of(self.slot()?.unwrap_or_default())));
-        };
+        }
         let Keys { first, step, .. } = self.spec.keys;
         // Cut up, the sound parts of a malformed MSET would be written, and the reply would be an error.
         if step > 1 && mset::pairs(&self.arguments, self.spec.name).is_err() {
@@ -48,6 +49,15 @@ impl Call {
         Ok(parts)
     }
 
+    /// How the replies of its parts become one, if it can be cut by its keys.
+    pub fn merging(&self) -> Option<Merge> {
+        match self.spec.run {
+            Run::Keyed { split: Split::PerShard(merge), .. } => Some(merge),
+            Run::Watch(_) => self.spans_shards.then_some(Merge::InKeyOrder),
+            _ => None,
+        }
+    }
+
     fn whole_for(&self, shard: usize) -> Vec<Part> {
         vec![Part { shard, call: self.clone(), key_order: (0..self.key_positions().count()).collect() }]
     }
@@ -55,13 +65,8 @@ impl Call {
     /// Makes one reply of the parts' replies, each with its part's key order (empty for a call of [`Run::EveryShard`], whose parts are whole
     /// calls). The first error is the reply where there is one.
     pub fn merge(&self, replies: Vec<(Vec<usize>, Reply)>) -> Reply {
-        let merge = match self.spec.run {
-            Run::Keyed { split: Split::PerShard(merge), .. } | Run::EveryShard { merge, .. } => merge,
-            _ => {
-                let only = replies.into_iter().next();
-                return only.map_or(Reply::Null, |(_, reply)| reply);
-            }
-        };
+        let merging = if let Run::EveryShard { merge, .. } = self.spec.run { Some(merge) } else { self.merging() };
+        let Some(merge) = merging else { return replies.into_iter().next().map_or(Reply::Null, |(_, reply)| reply) };
         if let Some((_, error)) = replies.iter().find(|(_, reply)| matches!(reply, Reply::Error(_))) {
             return error.clone();
         }

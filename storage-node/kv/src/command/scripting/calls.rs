@@ -2,11 +2,12 @@
 
 use super::{Admission, values};
 use crate::{
-    ErrorReply, Failure, Reply, View,
+    ErrorReply, Failure, ReadError, Reply, View,
     command::{self, Call, Run, Spec, scripting::memory, select, time},
     connection::{pubsub::publication_of, session::Port, transaction},
     format::record::Keyspace,
     limits,
+    view::scripts::Reach,
 };
 use bytes::Bytes;
 use strata_lua::{Abandon, Asked, Value};
@@ -85,8 +86,12 @@ impl<'a, 'view> Calls<'a, 'view> {
         if matches!(spec.run, Run::Connection(_)) {
             return self.answer(&call);
         }
-        self.check_place(&call)?;
-        transaction::part(&call.with_script_order(), self.view)
+        match (self.view.reach, self.check_place(&call)) {
+            (Reach::Table(remote), _) => remote(self.keyspace.database, call.arguments),
+            (_, Ok(())) => transaction::part(&call.with_script_order(), self.view),
+            (Reach::SlotForNow, Err(_)) if call.check_may_span_shards().is_ok() => Err(ReadError::OtherSlots.into()),
+            (_, Err(error)) => Err(error.into()),
+        }
     }
 
     /// Answers what a connection answers, as far as that needs no connection.

@@ -5,12 +5,12 @@
 
 use crate::{
     ErrorReply, Failure, ReadError, Reply, View,
-    view::scripts::{Allowance, MemoryUse, Need, ScriptBudget},
+    view::scripts::{Allowance, MemoryUse, Need, Reach, ScriptBudget},
 };
 use strata_lua::{Budget, MEMORY_BYTES_MAX, Memory};
 
 /// Ends a run that lacks memory. Clients get the error of [`too_large`] instead.
-pub(super) const NEEDS_MORE: ErrorReply = ErrorReply::fixed("OOM the script needs a larger part of the memory limit");
+pub(crate) const NEEDS_MORE: ErrorReply = ErrorReply::fixed("OOM the script needs a larger part of the memory limit");
 
 impl ScriptBudget {
     /// Waits for an allowance. Fails with [`ReadError::Long`] if none comes in time.
@@ -63,7 +63,8 @@ pub(super) fn with_enough(view: &mut View<'_>, evaluate: impl Fn(&mut View<'_>) 
     view.script_memory.earlier_bytes = view.effect_memory_bytes();
     let (before, used, steps) = (view.savepoint(), view.script_memory, view.script_steps);
     match evaluate(view) {
-        Err(Failure::Reply(error)) if error == NEEDS_MORE => {
+        // A coordinator cannot undo single calls, so it begins the whole transaction again.
+        Err(Failure::Reply(error)) if error == NEEDS_MORE && !matches!(view.reach, Reach::Table(_)) => {
             view.restore(before);
             (view.script_memory, view.script_steps) = (MemoryUse { needs_large: true, ..used }, steps);
             evaluate(view)
@@ -108,6 +109,8 @@ mod tests {
         }
 
         fn count_lookups(&self, _: Lookups) {}
+
+        fn count_conflict(&self, _: TableId, _: Option<&[u8]>, _: bool) {}
 
         fn count_expired(&self, _: u64) {}
     }

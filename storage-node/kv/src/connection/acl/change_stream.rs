@@ -8,6 +8,11 @@ use strata_base::FeatureLevel;
 const READS: [&str; 7] = ["get", "hgetall", "lrange", "smembers", "zrange", "xrange", "scan"];
 
 impl User {
+    /// Whether one set of rules has every key for reading.
+    pub(crate) fn reads_all_keys(&self) -> bool {
+        self.selectors.iter().any(|selector| selector.reads_all_keys())
+    }
+
     /// Whether the rules allow a call that reads the change stream.
     pub(crate) fn check_change_stream(&self, call: &Call, level: FeatureLevel) -> Result<(), Denial> {
         self.check(call, level)?;

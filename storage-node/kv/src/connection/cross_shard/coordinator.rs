@@ -3,12 +3,17 @@
 use super::{Answer, Plan, Request, Step};
 use crate::{
     ErrorReply, Reply,
+    command::Call,
     format::intent::{Commit, TransactionId},
     view::holds::{Orphan, Permit},
 };
-use strata_base::{Hlc, SlotRange};
+use std::sync::Arc;
+use strata_base::{
+    Hlc, SlotRange,
+    planted::{Mistake, planted},
+};
 
-/// How an attempt takes its keys. Later attempts of a transaction never go back to an earlier manner.
+/// How an attempt takes its first keys. Later attempts of a transaction never go back to an earlier manner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Manner {
     /// From all shards in parallel, without waiting.
@@ -35,8 +40,10 @@ pub enum Outcome {
 /// How an attempt has ended.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verdict {
-    /// This is the reply to EXEC. If it is no array, nothing was changed.
-    Reply(Reply),
+    /// It has committed in all shards, with this reply.
+    Committed(Reply),
+    /// Nothing was changed, and the client gets this reply.
+    Aborted(Reply),
     /// Nothing was changed. The next attempt needs a new id, and a plan by the routes of that time.
     Retry(Manner),
     /// It may have committed. Either way it does so in all shards or in none.
@@ -48,6 +55,9 @@ pub enum Verdict {
 pub enum Next {
     /// Sends the requests, and lets the coordinator [hear](Coordinator::hear) their outcomes.
     Ask(Box<Coordinator>, Vec<Request>),
+    /// The calls of the last plan have these replies. The coordinator may [go on](Coordinator::go_on), [commit](Coordinator::commit) or
+    /// [abort](Coordinator::abort).
+    Held(Box<Coordinator>, Vec<Reply>),
     /// Sends the requests, and need not wait for them: recovery makes up for lost ones.
     End(Verdict, Vec<Request>),
 }
@@ -57,7 +67,9 @@ pub enum Next {
 pub struct Coordinator {
     id: TransactionId,
     manner: Manner,
-    /// The shards that have granted a hold, in the order of their slots.
+    /// Whether readers may pass its holds.
+    is_shared: bool,
+    /// The shards that have granted a hold.
     held: Vec<Held>,
     /// The highest HLC of all answers so far.
     hlc: Hlc,
@@ -69,13 +81,20 @@ struct Held {
     slot: u16,
     permit: Permit,
     has_effects: bool,
-    replies: Vec<Reply>,
 }
 
 /// The round that is under way. From Prepare on it carries the reply.
 #[derive(Debug)]
 enum Phase {
-    Hold(Plan),
+    /// With the replies of the plan's first parts.
+    Hold {
+        plan: Plan,
+        replies: Vec<Vec<Reply>>,
+        waits: bool,
+    },
+    /// The driver has its turn.
+    Open,
+    Fail(ErrorReply),
     Prepare(Reply),
     Decide(Reply),
     /// With the slot of the commit row, if this coordinator knows that no other intent is left.
@@ -87,7 +106,9 @@ enum Phase {
 impl Coordinator {
     /// Begins an attempt.
     pub fn begin(id: TransactionId, plan: Plan, manner: Manner) -> Next {
-        Coordinator { id, manner, held: Vec::new(), hlc: Hlc::ZERO, phase: Phase::Hold(plan) }.hear(Vec::new())
+        let is_shared = plan.is_read_only && manner < Manner::Exclusive;
+        let coordinator = Coordinator { id, manner, is_shared, held: Vec::new(), hlc: Hlc::ZERO, phase: Phase::Open };
+        coordinator.hold(plan, Vec::new(), manner > Manner::AtOnce)
     }
 
     /// Finishes the transaction of a row in the shard with these slots. Its verdict is for nobody.
@@ -99,15 +120,42 @@ impl Coordinator {
             Orphan::Commit(Commit { id, .. }) => (id, slots.first()),
         };
         let phase = Phase::Inquire(orphan, slots.first());
-        let coordinator = Coordinator { id, manner: Manner::AtOnce, held: Vec::new(), hlc: Hlc::ZERO, phase };
+        let coordinator = Coordinator { id, manner: Manner::AtOnce, is_shared: false, held: Vec::new(), hlc: Hlc::ZERO, phase };
         let inquiry = coordinator.ordered(anchor, Step::Inquire);
         Next::Ask(Box::new(coordinator), vec![inquiry])
     }
 
     /// The requests that keep its holds alive. The driver sends them every [`limits::HOLD_RENEWAL_MILLIS`](crate::limits::HOLD_RENEWAL_MILLIS).
     pub fn renewals(&self) -> Vec<Request> {
-        let is_undecided = matches!(self.phase, Phase::Hold(_) | Phase::Prepare(_) | Phase::Decide(_));
+        let is_undecided = !matches!(self.phase, Phase::Resolve(..) | Phase::Inquire(..));
         self.held.iter().filter(|_| is_undecided).map(|held| self.unordered(held.slot, Step::Renew)).collect()
+    }
+
+    /// Has further calls evaluated behind the earlier ones. It holds keys out of order now, so it waits for nobody.
+    pub fn go_on(self, plan: Plan) -> Next {
+        self.hold(plan, Vec::new(), false)
+    }
+
+    /// Commits all calls so far. A shard that would have to move its HLC too far refuses to prepare, while it still may.
+    pub fn commit(self, reply: Reply) -> Next {
+        let anchor = self.anchor().map(|held| held.slot);
+        let request = |&Held { slot, permit, has_effects }: &Held| match anchor {
+            Some(anchor) if has_effects => self.ordered(slot, Step::Prepare { permit, anchor }),
+            _ => self.unordered(slot, Step::Release { permit }),
+        };
+        let requests = self.held.iter().filter(|held| Some(held.slot) != anchor).map(request).collect();
+        self.ask(Phase::Prepare(reply), requests)
+    }
+
+    /// Ends the attempt without effect.
+    pub fn abort(&self, verdict: Verdict) -> Next {
+        self.abort_with(verdict, Vec::new())
+    }
+
+    /// Gives up all effects, and replies with an error that follows from what was read. Those reads count only if no hold was lost.
+    pub fn fail(self, error: ErrorReply) -> Next {
+        let requests = self.held.iter().map(|held| self.unordered(held.slot, Step::Release { permit: held.permit })).collect();
+        self.ask(Phase::Fail(error), requests)
     }
 
     /// Takes the outcomes of the last round, in the order of its requests.
@@ -118,8 +166,10 @@ impl Coordinator {
             }
         }
         let is_done = outcomes.iter().all(|outcome| matches!(outcome, Outcome::Answer(Answer::Done(_))));
-        match std::mem::replace(&mut self.phase, Phase::Prepare(Reply::Null)) {
-            Phase::Hold(plan) => self.on_held(plan, outcomes),
+        match std::mem::replace(&mut self.phase, Phase::Open) {
+            Phase::Hold { plan, replies, waits } => self.on_held(plan, replies, waits, outcomes),
+            Phase::Open => unreachable!("outcomes follow only requests"),
+            Phase::Fail(error) if is_done => Next::End(Verdict::Aborted(Reply::Error(error)), Vec::new()),
             Phase::Prepare(reply) if is_done => self.decide(reply),
             // The decision may still arrive, so only the anchor can tell.
             Phase::Decide(_) if outcomes == [Outcome::Unknown] => Next::End(Verdict::Unknown, Vec::new()),
@@ -127,27 +177,29 @@ impl Coordinator {
                 let (slots, anchor) = (self.intents(), self.anchor().map(|held| held.slot));
                 self.resolve(reply, &slots, anchor)
             }
-            Phase::Prepare(_) | Phase::Decide(_) => self.abort(self.verdict_after(&outcomes), Vec::new()),
+            Phase::Fail(_) | Phase::Prepare(_) | Phase::Decide(_) => self.abort(self.verdict_after(&outcomes)),
             Phase::Resolve(reply, anchor) if is_done => {
-                Next::End(Verdict::Reply(reply), anchor.map(|slot| self.ordered(slot, Step::Forget)).into_iter().collect())
+                Next::End(Verdict::Committed(reply), anchor.map(|slot| self.ordered(slot, Step::Forget)).into_iter().collect())
             }
             // It has committed. But a reply would promise that every shard's own log has the write.
             Phase::Resolve(..) => Next::End(Verdict::Unknown, Vec::new()),
             Phase::Inquire(Orphan::Intent(..), own) if is_done => self.resolve(Reply::OK, &[own], None),
             Phase::Inquire(Orphan::Commit(commit), own) if is_done => self.resolve(Reply::OK, &commit.slots, Some(own)),
             Phase::Inquire(Orphan::Intent(..), own) if outcomes == [Outcome::Answer(Answer::Aborted)] => {
-                self.abort(Verdict::Unknown, vec![own])
+                self.abort_with(Verdict::Unknown, vec![own])
             }
             Phase::Inquire(..) => Next::End(Verdict::Unknown, Vec::new()),
         }
     }
 
-    fn on_held(mut self, plan: Plan, outcomes: Vec<Outcome>) -> Next {
+    fn on_held(mut self, plan: Plan, mut replies: Vec<Vec<Reply>>, waits: bool, outcomes: Vec<Outcome>) -> Next {
         let (mut failures, mut uncertain) = (Vec::new(), Vec::new());
-        for (&(slot, _), outcome) in plan.parts[self.held.len()..].iter().zip(outcomes) {
+        for (&(slot, _), outcome) in plan.parts[replies.len()..].iter().zip(outcomes) {
+            self.held.retain(|held| held.slot != slot);
             match outcome {
-                Outcome::Answer(Answer::Held { permit, has_effects, replies, .. }) => {
-                    self.held.push(Held { slot, permit, has_effects, replies });
+                Outcome::Answer(Answer::Held { permit, has_effects, replies: of_part, .. }) => {
+                    self.held.push(Held { slot, permit, has_effects });
+                    replies.push(of_part);
                 }
                 failure => {
                     // Whatever it says, another copy of the request may have got the hold.
@@ -156,48 +208,41 @@ impl Coordinator {
                 }
             }
         }
-        if !failures.is_empty() {
-            return self.abort(self.verdict_after(&failures), uncertain);
-        }
-        if self.held.len() < plan.parts.len() {
-            return self.hold(plan);
-        }
-        match plan.merge(self.held.iter_mut().map(|held| (held.slot, std::mem::take(&mut held.replies)))) {
-            Ok(reply) => self.prepare(reply),
-            Err(error) => self.abort(Verdict::Reply(Reply::Error(error)), Vec::new()),
-        }
+        if failures.is_empty() { self.hold(plan, replies, waits) } else { self.abort_with(self.verdict_after(&failures), uncertain) }
     }
 
-    fn hold(self, plan: Plan) -> Next {
-        let (waits, is_shared) = (self.manner > Manner::AtOnce, plan.is_read_only && self.manner < Manner::Exclusive);
-        let next = plan.parts[self.held.len()..].iter().take(if waits { 1 } else { usize::MAX });
-        let requests = next.map(|(slot, call)| self.unordered(*slot, Step::Hold { call: call.clone(), is_shared, waits })).collect();
-        self.ask(Phase::Hold(plan), requests)
-    }
-
-    /// A shard that would have to move its HLC too far refuses now, while it still may.
-    fn prepare(self, reply: Reply) -> Next {
-        let anchor = self.anchor().map(|held| held.slot);
-        let step = |held: &Held| Step::Prepare { permit: held.permit, anchor: anchor.unwrap_or(held.slot) };
-        let request =
-            |held: &Held| if held.has_effects { self.ordered(held.slot, step(held)) } else { self.unordered(held.slot, step(held)) };
-        let requests = self.held.iter().filter(|held| Some(held.slot) != anchor).map(request).collect();
-        self.ask(Phase::Prepare(reply), requests)
+    /// Asks the parts of a plan that have no replies yet.
+    fn hold(self, plan: Plan, replies: Vec<Vec<Reply>>, waits: bool) -> Next {
+        if replies.len() == plan.parts.len() {
+            return match plan.merge(replies) {
+                Ok(replies) => Next::Held(Box::new(self), replies),
+                Err(error) => self.fail(error),
+            };
+        }
+        let next = plan.parts[replies.len()..].iter().take(if waits { 1 } else { usize::MAX });
+        let permit = |slot: u16| self.held.iter().find(|held| held.slot == slot).map(|held| held.permit);
+        let step = |slot: u16, call: &Arc<Call>| Step::Hold { call: call.clone(), is_shared: self.is_shared, waits, permit: permit(slot) };
+        let requests = next.map(|(slot, call)| self.unordered(*slot, step(*slot, call))).collect();
+        self.ask(Phase::Hold { plan, replies, waits }, requests)
     }
 
     fn decide(self, reply: Reply) -> Next {
-        let Some(anchor) = self.anchor() else { return Next::End(Verdict::Reply(reply), Vec::new()) };
+        let Some(anchor) = self.anchor() else { return Next::End(Verdict::Committed(reply), Vec::new()) };
         let request = self.ordered(anchor.slot, Step::Decide { permit: anchor.permit, slots: self.intents() });
         self.ask(Phase::Decide(reply), vec![request])
     }
 
     fn resolve(self, reply: Reply, slots: &[u16], anchor: Option<u16>) -> Next {
-        let requests = slots.iter().map(|slot| self.ordered(*slot, Step::Resolve)).collect();
+        let mut requests: Vec<Request> = slots.iter().map(|slot| self.ordered(*slot, Step::Resolve)).collect();
+        if planted(Mistake::ReplyBeforeResolve) {
+            return Next::End(Verdict::Committed(reply), requests);
+        }
+        requests.extend(anchor.filter(|_| planted(Mistake::EarlyForget)).map(|slot| self.ordered(slot, Step::Forget)));
         self.ask(Phase::Resolve(reply, anchor.filter(|_| !slots.is_empty())), requests)
     }
 
     /// Releases what is held, and what may be held in these other shards.
-    fn abort(&self, verdict: Verdict, others: Vec<u16>) -> Next {
+    fn abort_with(&self, verdict: Verdict, others: Vec<u16>) -> Next {
         Next::End(verdict, self.held.iter().map(|held| held.slot).chain(others).map(|slot| self.unordered(slot, Step::Abort)).collect())
     }
 
@@ -205,8 +250,8 @@ impl Coordinator {
     fn verdict_after(&self, outcomes: &[Outcome]) -> Verdict {
         let has = |answer: Answer| outcomes.contains(&Outcome::Answer(answer));
         match outcomes.iter().find_map(|outcome| if let Outcome::Error(error) = outcome { Some(error) } else { None }) {
-            Some(error) => Verdict::Reply(Reply::Error(error.clone())),
-            None if has(Answer::WatchFailed) => Verdict::Reply(Reply::NullArray),
+            Some(error) => Verdict::Aborted(Reply::Error(error.clone())),
+            None if has(Answer::WatchFailed) => Verdict::Aborted(Reply::NullArray),
             None if has(Answer::Lost) => Verdict::Retry(Manner::Exclusive),
             None => Verdict::Retry(self.manner.max(Manner::InOrder)),
         }

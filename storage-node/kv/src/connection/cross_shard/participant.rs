@@ -8,21 +8,29 @@ use crate::{
     view::holds::{Draft, Hold, HoldChange, Permit, Stage, Transition},
 };
 use bytes::Bytes;
+use strata_base::planted::{Mistake, planted};
+
+/// The refusal of a request whose leader has not raised its HLC. It may do so a moment later.
+pub const CLOCK_BEHIND: ErrorReply = ErrorReply::fixed(
+    "TRYAGAIN the clock of one shard is too far ahead of another; the transaction was not executed, check the clocks of the nodes",
+);
 
 /// Evaluates a request. One that fails has no effect. A Hold that waits fails with [`ReadError::Held`], like any command.
 pub fn evaluate(request: &Request, view: &mut View<'_>) -> Result<Answer, Failure> {
-    const BEHIND: ErrorReply =
-        ErrorReply::fixed("TRYAGAIN the clock of another shard is too far ahead of this one: check the nodes' clocks");
     let &Request { id, after, .. } = request;
     if view.hlc() <= after {
-        return Err(BEHIND.into());
+        return Err(CLOCK_BEHIND.into());
     }
     let (answer, transition) = match &request.step {
-        Step::Hold { call, is_shared, waits } => match hold(id, call, *is_shared, view) {
-            Err(Failure::Read(ReadError::Held(_))) if !waits => (Answer::Conflict, None),
+        Step::Hold { call, is_shared, waits, permit } => match hold((id, *permit), call, *is_shared, view) {
+            Err(Failure::Read(ReadError::Held(key))) if !waits => {
+                view.count_conflict(key.as_deref());
+                (Answer::Conflict, None)
+            }
             held => held?,
         },
         Step::Renew => (Answer::Noted, Some(Transition::Renew)),
+        Step::Release { permit } => release(id, *permit, view),
         Step::Prepare { permit, anchor } => prepare(id, *permit, *anchor, view),
         Step::Decide { permit, slots } => decide(id, *permit, slots, view),
         Step::Resolve => resolve(id, view)?,
@@ -38,11 +46,13 @@ type Evaluated = (Answer, Option<Transition>);
 
 const LOST: Evaluated = (Answer::Lost, None);
 
-fn hold(id: TransactionId, call: &Call, is_shared: bool, view: &mut View<'_>) -> Result<Evaluated, Failure> {
-    if view.holds().get(id).is_some() {
-        return Ok(LOST);
-    }
-    let (reply, hold) = view.reserve_keys(is_shared, |view| call.try_evaluate(view))?;
+fn hold((id, permit): (TransactionId, Option<Permit>), call: &Call, is_shared: bool, view: &mut View<'_>) -> Result<Evaluated, Failure> {
+    let earlier = match permit.map(|permit| open_hold(id, permit, view)) {
+        Some(Some(earlier)) => Some(earlier),
+        None if view.holds().get(id).is_none() => None,
+        Some(None) | None => return Ok(LOST),
+    };
+    let (reply, hold) = view.reserve_keys(is_shared, earlier, |view| call.evaluate_part(view))?;
     let Stage::Open(draft) = &hold.stage else { unreachable!("a new hold is open") };
     let (permit, has_effects) = (draft.permit, draft.has_effects());
     // The shard has split since the plan was made, or a call that only reads has written all the same.
@@ -51,7 +61,10 @@ fn hold(id: TransactionId, call: &Call, is_shared: bool, view: &mut View<'_>) ->
     }
     Ok(match reply {
         // It waits in line for all holds, or small ones could keep a large one out for ever.
-        Reply::Array(_) if !view.holds().has_room_for(hold.bytes) => return Err(ReadError::Held(None).into()),
+        Reply::Array(_) if !view.holds().has_room_for(id, hold.bytes) => return Err(ReadError::Held(None).into()),
+        Reply::Array(replies) if is_shared && planted(Mistake::ReaderReleasedEarly) => {
+            (Answer::Held { permit, hlc: view.last_hlc(), has_effects, replies }, Some(Transition::Grant(Hold { keys: [].into(), ..hold })))
+        }
         Reply::Array(replies) => (Answer::Held { permit, hlc: view.last_hlc(), has_effects, replies }, Some(Transition::Grant(hold))),
         _ => {
             view.require_tick_for(draft);
@@ -64,7 +77,13 @@ fn hold(id: TransactionId, call: &Call, is_shared: bool, view: &mut View<'_>) ->
 fn open_hold<'a>(id: TransactionId, permit: Permit, view: &View<'a>) -> Option<(&'a Hold, &'a Draft)> {
     let hold = view.holds().get(id)?;
     let Stage::Open(draft) = &hold.stage else { return None };
-    (draft.permit == permit && view.now_ms() <= draft.valid_until_ms).then_some((hold, draft))
+    ((draft.permit == permit || planted(Mistake::PermitUnchecked)) && view.now_ms() <= draft.valid_until_ms).then_some((hold, draft))
+}
+
+fn release(id: TransactionId, permit: Permit, view: &mut View<'_>) -> Evaluated {
+    let Some((_, draft)) = open_hold(id, permit, view) else { return LOST };
+    view.require_tick_for(draft);
+    (Answer::Done(view.hlc()), Some(Transition::Release))
 }
 
 fn prepare(id: TransactionId, permit: Permit, anchor: u16, view: &mut View<'_>) -> Evaluated {
@@ -73,10 +92,6 @@ fn prepare(id: TransactionId, permit: Permit, anchor: u16, view: &mut View<'_>) 
         return (done, None);
     }
     let Some((hold, draft)) = open_hold(id, permit, view) else { return LOST };
-    if !draft.has_effects() {
-        view.require_tick_for(draft);
-        return (done, Some(Transition::Release));
-    }
     let Some(number) = view.holds().free_number(RowKind::Intent) else { return LOST };
     let intent = Intent { id, anchor, keys: hold.keys.to_vec(), told: draft.told.clone(), effects: draft.effects.clone() };
     put_row(RowKind::Intent.key(number), intent.encode(), view);

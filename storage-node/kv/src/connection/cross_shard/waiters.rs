@@ -41,7 +41,8 @@ impl Claim {
         self
     }
 
-    fn is_free_in(&self, holds: &Holds) -> bool {
+    /// Whether no hold keeps the command from its keys.
+    pub fn is_free_in(&self, holds: &Holds) -> bool {
         self.keys.iter().all(|key| if *key == ALL_KEYS { holds.is_empty() } else { !holds.blocks(key, self.is_shared) })
     }
 }
@@ -71,6 +72,11 @@ impl<T> Default for Waiters<T> {
 }
 
 impl<T> Waiters<T> {
+    /// Whether no command waits.
+    pub fn is_empty(&self) -> bool {
+        self.waiters.is_empty()
+    }
+
     /// The place of a call that has just arrived.
     pub fn place_of(&mut self, call: &Call) -> Place {
         self.arrivals += 1;
@@ -79,7 +85,12 @@ impl<T> Waiters<T> {
 
     /// Whether an earlier command waits for one of these keys, or for all keys.
     pub fn is_behind(&self, claim: &Claim, place: Place) -> bool {
-        claim.keys.iter().chain([&ALL_KEYS]).any(|key| self.first_in_line(key).is_some_and(|first| first < place))
+        self.contested(claim, place).is_some()
+    }
+
+    /// A key of a claim that an earlier command waits for. It is empty if that one waits for all keys.
+    pub fn contested<'a>(&self, claim: &'a Claim, place: Place) -> Option<&'a Bytes> {
+        claim.keys.iter().chain([&ALL_KEYS]).find(|key| self.first_in_line(key).is_some_and(|first| first < place))
     }
 
     /// Lets a command wait.

@@ -96,7 +96,8 @@ fn unchanged_rows(local: &dyn Read, family: Family, rows: &[Row]) -> Result<Vec<
 
 /// Whether a row must stay where it is, since the stored effects of a transaction count on that.
 fn is_held(view: &View<'_>, family: Family, key: &[u8]) -> bool {
-    if family == Family::Meta { view.is_held(key) } else { view.are_slabs_held(key) }
+    let is_held = if family == Family::Meta { view.is_held(key) } else { view.are_slabs_held(key) };
+    is_held && !planted(Mistake::SlabOverHeldKey)
 }
 
 fn take_from_slab(old: &mut [Summary], stub: Stub, nth: usize) -> bool {
