@@ -47,7 +47,7 @@ pub use placement::Placement;
 pub use settings::{HostSettings, Stores, TierSettings};
 pub use shard::{
     ChangeContext, Departure, DiskRead, DiskReadDone, DiskReadReturn, FIRST_GENERATION, Grant, Leased, LogRead, Made, Making, PrefetchJob,
-    Prefetched, ReadLease, ReadValue, TermHistory, merge_appends, opened, request_of, unreadable,
+    Prefetched, ReadLease, ReadValue, Recovery, TermHistory, merge_appends, opened, request_of, unreadable,
 };
 
 use crate::clock::Moment;

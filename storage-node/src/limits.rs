@@ -547,6 +547,15 @@ pub const USES_BYTES_MAX: usize = 256 << 10;
 /// Values that one shard brings home at the same time, since commands need them.
 pub const THAWS_MAX: usize = 64;
 
+/// For so many ticks a shard that must be rid of its holds refuses new transactions. Then it admits them for as long.
+pub const DRAIN_TICKS: u64 = 20;
+
+/// Maximum number of scripts and dependent commands that a node coordinates at once. Each has a thread.
+pub const COORDINATED_SCRIPTS_MAX: usize = 64;
+
+/// Maximum number of transactions that a node recovers at once.
+pub const RECOVERIES_MAX: usize = 1_024;
+
 /// Maximum number of values for later commands of pipelines that wait in a shard. A further one is fetched when its command is repeated.
 pub const THAWS_AHEAD_MAX: usize = PIPELINE_MAX;
 

@@ -50,6 +50,9 @@ pub struct Catalog {
     /// The names of the tables whose cold rows move to the bucket. The default table has the empty one.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub tiered_rows: BTreeSet<String>,
+    /// The names of the tables whose transactions may span shards. The default table has the empty one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub cross_shard: BTreeSet<String>,
 }
 
 /// When the writes of a table are acknowledged. By default that is when a majority has them on disk.
@@ -160,12 +163,18 @@ impl Catalog {
         self.streams.get(self.name_of(id)?).copied()
     }
 
+    /// Whether the transactions of a table may span shards.
+    pub fn spans_shards(&self, id: TableId) -> bool {
+        !self.cross_shard.is_empty() && self.name_of(id).is_some_and(|name| self.cross_shard.contains(name))
+    }
+
     /// Whether the cold rows of a table move to the bucket.
     pub fn tiers_rows(&self, id: TableId) -> bool {
         self.name_of(id).is_some_and(|name| self.tiered_rows.contains(name))
     }
 
-    fn name_of(&self, id: TableId) -> Option<&str> {
+    /// The name of a table. That of the default table is empty.
+    pub fn name_of(&self, id: TableId) -> Option<&str> {
         if id == TableId::DEFAULT { Some("") } else { self.table(id).map(|table| &table.name[..]) }
     }
 
@@ -197,6 +206,8 @@ impl Catalog {
         require(next.durability.is_empty() || next.feature_level >= FeatureLevel::DURABILITY, "durability settings need feature level 5")?;
         require(next.streams.is_empty() || next.feature_level >= FeatureLevel::CHANGE_STREAMS, "change streams need feature level 6")?;
         require(next.tiered_rows.is_empty() || next.feature_level >= FeatureLevel::SLABS, "tiering of rows needs feature level 11")?;
+        let may_span = next.feature_level >= FeatureLevel::TRANSACTIONS;
+        require(next.cross_shard.is_empty() || may_span, "transactions across shards need feature level 12")?;
         require(next.recoveries.starts_with(&self.recoveries), "a forced recovery cannot be taken back")?;
         require(self.last_table <= next.last_table && next.tables.is_sorted_by(|one, other| one.id < other.id), "ids of tables must rise")?;
         require(next.in_state(TableState::Staged).filter(|table| table.load.is_some()).count() <= 1, "two tables would load at once")?;

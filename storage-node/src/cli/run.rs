@@ -300,7 +300,8 @@ impl Node {
         });
         self.tasks.spawn(listener::close_idle(node.clone()).map(Ok));
         self.tasks.spawn(listener::evict_stalled(node.clone()).map(Ok));
-        let router = Router::new(self.host.clone(), self.peers.clone());
+        let router = Router::new(node.clone(), self.peers.clone());
+        self.tasks.spawn(router.clone().recover_transactions(self.clients.recoveries.subscribe()).map(Ok));
         self.tasks.spawn(router.clone().watch_leaders(self.clients.notices.subscribe()).map(Ok));
         self.tasks.spawn(caches::account(node.clone(), router.clone()).map(Ok));
         let (shared, asking) = (node.clone(), router.clone());

@@ -45,6 +45,7 @@ fn forwarded_commands_of_version_1_mean_what_they_meant() {
             database: 0,
             rights: None,
             waits_since_ms: 0,
+            spans_shards: false,
             trace: None,
             slots: None,
             tag: None,

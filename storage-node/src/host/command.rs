@@ -14,7 +14,7 @@ use strata_base::{
     ShardId, SlotRange, StoreId,
     planted::{Mistake, planted},
 };
-use strata_kv::{Reply, command::Call};
+use strata_kv::{Reply, command::Call, connection::cross_shard};
 pub(crate) use time_slice::TimeSlice;
 pub(crate) use write_memory::{WriteMemory, WritePool};
 
@@ -51,6 +51,17 @@ pub enum Outcome {
     Unknown(&'static str),
 }
 
+impl Outcome {
+    /// What it says to a coordinator, as the outcome of a step.
+    pub fn of_step(self) -> cross_shard::Outcome {
+        match self {
+            Outcome::Reply(reply) => cross_shard::Outcome::of(reply),
+            Outcome::NotDone(_) => cross_shard::Outcome::NotDone,
+            Outcome::Unknown(_) => cross_shard::Outcome::Unknown,
+        }
+    }
+}
+
 /// Why a command had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NotDone {
@@ -72,6 +83,10 @@ pub enum NotDone {
     Untracked,
     /// Its table acknowledges from two zones, and no replica in another zone keeps up.
     OneZone,
+    /// A transaction across shards has held one of its keys for too long.
+    Held,
+    /// Its script needs keys of other slots, so it must run as a transaction across shards.
+    OtherSlots,
     /// There was no memory for it, or for a command that was begun with it.
     Memory {
         /// What the reply needs at least; 0 if the leader had no room for the request.

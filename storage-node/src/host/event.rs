@@ -2,7 +2,7 @@
 
 use super::{
     Command, FilesDone, FilesWork, HostEvent, LogRead, MachineId, Mail, Outcome, PeerMessage, Placement,
-    shard::{DiskRead, DiskReadReturn, Made, Making, PrefetchJob, Prefetched, ReadValue},
+    shard::{DiskRead, DiskReadReturn, Made, Making, PrefetchJob, Prefetched, ReadValue, Recovery},
 };
 use crate::routes::RouteTable;
 use bytes::Bytes;
@@ -288,6 +288,8 @@ pub enum Effect<T> {
         /// What they hear.
         publications: Vec<Publication>,
     },
+    /// Finish a transaction across shards, as far as that is possible now. The shard asks again while its row stays.
+    Recover(Box<Recovery>),
     /// Answer an order.
     Answer {
         /// Whose.

@@ -38,7 +38,7 @@ pub(super) use lifecycle::{Restored, recovery::ArchiveEnd, split_child::Child};
 pub(super) use open_tablet::Origins;
 pub use open_tablet::{Made, Making};
 pub use raft::{append::merge_appends, membership::ChangeContext, terms::TermHistory};
-pub(super) use read::disk::evaluate_read;
+pub(super) use read::disk::{HoldCheck, evaluate_read};
 pub use read::{
     disk::{DiskRead, DiskReadDone, DiskReadReturn, Grant},
     lease::{Leased, ReadLease},
@@ -48,6 +48,7 @@ pub(super) use start::stored_shards;
 pub(super) use status::{AgreedCatalog, LoopStatus, ReplicaStatus, Usage, loops::Loops};
 pub(super) use write::maintenance::{Kept, Maintenance};
 pub use write::{
+    holds::Recovery,
     prefetch::{PrefetchJob, Prefetched},
     thaw::{ReadValue, opened, request_of, unreadable},
 };

@@ -6,7 +6,7 @@
 use crate::host::{NotDone, Outcome};
 use std::ops::ControlFlow;
 use strata_base::planted::{Mistake, planted};
-use strata_kv::RequestId;
+use strata_kv::{RequestId, connection::cross_shard::StepKind};
 
 /// What an attempt tells the leader of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +22,8 @@ pub struct Tag {
 pub struct Attempts {
     id: Option<RequestId>,
     is_write: bool,
+    /// Whether it may be executed twice.
+    is_idempotent: bool,
     /// Whether the last one had a tag.
     is_tagged: bool,
     /// Whether one of them may have been executed. Only a reply, or the proof that it never will be, takes that back.
@@ -33,7 +35,15 @@ pub struct Attempts {
 impl Attempts {
     /// Without an id, a write of unknown outcome is not repeated.
     pub fn new(id: Option<RequestId>, is_write: bool) -> Attempts {
-        Attempts { id, is_write, is_tagged: false, is_uncertain: false, may_be_overtaken: false }
+        Attempts { id, is_write, is_idempotent: false, is_tagged: false, is_uncertain: false, may_be_overtaken: false }
+    }
+
+    /// For a step of a transaction across shards. Only a Decide needs an id. A Hold of unknown outcome ends its attempt.
+    pub fn of_step(kind: StepKind, id: impl FnOnce() -> Option<RequestId>) -> Attempts {
+        match kind {
+            StepKind::Decide => Attempts::new(id(), true),
+            _ => Attempts { is_idempotent: !kind.is_hold(), ..Attempts::new(None, false) },
+        }
     }
 
     /// Begins the next attempt, and returns its tag. A write to the node's own shard needs none, since that replica learns the fate of its entry.
@@ -61,8 +71,8 @@ impl Attempts {
     /// Takes the outcome of an attempt. Breaks with that of the command, or continues with the reason for another attempt.
     pub fn end(&mut self, outcome: Outcome) -> ControlFlow<Outcome, NotDone> {
         match outcome {
-            Outcome::Unknown(_) if self.is_tagged => {
-                self.is_uncertain = self.is_write;
+            Outcome::Unknown(_) if self.is_tagged || self.is_idempotent => {
+                self.is_uncertain = self.is_write || self.is_idempotent;
                 ControlFlow::Continue(NotDone::NotLeader(None))
             }
             Outcome::NotDone(NotDone::Untracked) if self.is_uncertain || self.may_be_overtaken => {
@@ -72,6 +82,7 @@ impl Attempts {
                 self.id = None;
                 ControlFlow::Continue(NotDone::Untracked)
             }
+            Outcome::NotDone(NotDone::OtherSlots) => ControlFlow::Break(self.give_up(NotDone::OtherSlots)),
             Outcome::NotDone(why) if why != NotDone::Overtaken => ControlFlow::Continue(why),
             last => ControlFlow::Break(last),
         }

@@ -22,7 +22,7 @@ use crate::{
     host::{
         Effect, FilesWork,
         command::{Meter, Metering, ReplyRoom},
-        shard::{ReplicaStatus, evaluate_read},
+        shard::{HoldCheck, ReplicaStatus, evaluate_read},
     },
     limits,
 };
@@ -245,7 +245,13 @@ pub fn required_files(tablet: &Arc<dyn Tablet>) -> Vec<String> {
     let _ = tablet.scan(TabletFamily::System, &[], &[0xff], &mut |_, _| ControlFlow::Continue(()));
     let _ = segment_rows::file_of(tablet.as_ref());
     let (reader, room) = (TabletReader(tablet.clone()), ReplyRoom::default());
-    let _ = evaluate_read(Meter::new(&reader, &room, Metering::Read), &shared::read_call(), (Hlc::ZERO, Facts::default()), None);
+    let _ = evaluate_read(
+        Meter::new(&reader, &room, Metering::Read),
+        &shared::read_call(),
+        (Hlc::ZERO, Facts::default()),
+        None,
+        HoldCheck::None,
+    );
     attachment.wanted()
 }
 

@@ -58,6 +58,11 @@ impl ReplyRoom {
         self.shared.budget.as_deref()
     }
 
+    /// The same for the commands that were begun together, and for no others while these live.
+    pub(in crate::host) fn id(&self) -> usize {
+        Arc::as_ptr(&self.shared).addr()
+    }
+
     /// What it holds.
     pub fn bytes(&self) -> usize {
         self.shared.taken.load(Relaxed)

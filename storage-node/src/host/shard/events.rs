@@ -107,7 +107,7 @@ impl<T> ShardTurn<'_, T> {
         if let Some(reason) = replica.failure() {
             return damage::fail(replica, &mut self.cx, command, reason);
         }
-        if !replica.has_room() || !is_routed_to(command.slots, replica.slots()) {
+        if !replica.has_room_for(&command.call) || !is_routed_to(command.slots, replica.slots()) {
             return self.cx.env.refuse(command.token, NotDone::Busy);
         }
         if consumer::is_for_host(&command.call) {

@@ -7,6 +7,7 @@ pub(super) mod follower;
 pub(super) mod lease;
 pub(super) mod log;
 pub(super) mod read_index;
+pub(super) mod stripes;
 
 use barrier::{Barrier, Reading};
 use follower::Awaited;

@@ -14,7 +14,7 @@ use super::{
     raft::{RaftState, terms::TermHistory},
     read::ReadState,
     status::ReplicaStatus,
-    write::{WriteState, access_times::Uses, durability, role, trim},
+    write::{WriteState, access_times::Uses, durability, holds, role, trim},
 };
 use crate::{
     agreement::{Agreed, AgreementKind},
@@ -205,6 +205,7 @@ impl<T> Replica<T> {
     pub(super) fn run(&mut self, cx: &mut LoopContext<'_, T>) {
         if self.stopped.is_none() {
             self.watch_lead(cx);
+            holds::load(self, cx);
             role::watch(self, cx);
             durability::watch(self, cx);
             self.stage(cx);
@@ -219,6 +220,7 @@ impl<T> Replica<T> {
         }
         if self.stopped.is_none() {
             self.watch_lead(cx);
+            holds::load(self, cx);
             role::watch(self, cx);
             durability::acknowledge_received(self, cx);
             self.answer_readings(cx);

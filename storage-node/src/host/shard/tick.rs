@@ -5,7 +5,7 @@ use super::{
     catch_up::note_caught_up,
     lifecycle::{damage, divergence, recovery, repair, split},
     raft::memory,
-    write::{expiry::expiry_steps_per_shard, trim},
+    write::{expiry::expiry_steps_per_shard, holds, trim},
 };
 use crate::limits;
 use strata_base::ShardId;
@@ -66,6 +66,7 @@ impl<T> ShardTurn<'_, T> {
                 replica.look_around(self.cx.env.tick);
                 self.cx.watch_copies(replica);
                 replica.apply_held(&mut self.cx);
+                holds::tick(replica, &mut self.cx);
                 replica.settle_thaws(&mut self.cx);
                 self.cx.note_uses(replica);
                 damage::tick(replica, &mut self.cx);

@@ -6,6 +6,7 @@ pub(super) mod blocking;
 pub(super) mod durability;
 pub(super) mod evaluate;
 pub(super) mod expiry;
+pub(super) mod holds;
 pub(super) mod invalidation;
 pub(super) mod maintenance;
 pub(super) mod marks;
@@ -13,19 +14,18 @@ pub(super) mod offload;
 pub(super) mod prefetch;
 pub(super) mod queue;
 pub(super) mod role;
-pub(super) mod staging;
 pub(super) mod thaw;
 pub(super) mod trim;
 
 use blocking::Waiting;
 use durability::DurabilityState;
 use expiry::Expiry;
+use holds::HoldState;
 use invalidation::Changes;
 use marks::Marks;
-use offload::{Offloaded, Pause};
+use offload::{Offloaded, Pause, staging::Staged};
 use prefetch::Prefetches;
 use queue::{Pending, Queued, size};
-use staging::Staged;
 use std::collections::{BTreeMap, VecDeque};
 use strata_base::{
     Hlc,
@@ -67,14 +67,16 @@ pub(super) struct WriteState<T> {
     staged: Option<Box<Staged<T>>>,
     /// Absent keys that clients watch. Empty unless it leads.
     tickets: Tickets,
+    /// The keys that transactions across shards hold. Empty unless it leads.
+    pub(super) holds: HoldState<T>,
     /// The keys that it has changed, for caching clients. Empty unless it leads.
     pub(super) changes: Changes<T>,
     /// Records that were not in memory, for its queue and its upkeep steps. Empty unless it leads.
     prefetches: Prefetches,
     expiry: Expiry,
     trim: Trim,
-    /// The tick in which the stream state last could not be read. Every turn asks for it, but the disk is read once a tick.
-    stream_failed_tick: Option<u64>,
+    /// The tick in which the stream state or the holds last could not be read. Every turn asks for them, but the disk is read once a tick.
+    unreadable_tick: Option<u64>,
     pub(super) marks: Marks,
     pub(super) durability: DurabilityState,
     pub(super) stream: role::Stream,
@@ -102,11 +104,12 @@ impl<T> WriteState<T> {
             pause: Pause::default(),
             staged: None,
             tickets: Tickets::default(),
+            holds: HoldState::default(),
             changes: Changes::default(),
             prefetches: Prefetches::default(),
             expiry: Expiry::default(),
             trim: Trim::After(0),
-            stream_failed_tick: None,
+            unreadable_tick: None,
             marks: Marks::default(),
             durability: DurabilityState::default(),
             stream: role::Stream::default(),
@@ -153,7 +156,8 @@ impl<T> WriteState<T> {
         if !planted(Mistake::OverlayKept) {
             self.overlay.clear();
         }
-        (self.tickets, self.prefetches, self.stream) = Default::default();
+        self.holds.unload();
+        (self.tickets, self.holds, self.prefetches, self.stream) = Default::default();
         (self.last_place, self.must_drain, self.offloaded) = (None, false, None);
         self.expiry.rewind();
         self.thaws.clear();
@@ -204,15 +208,16 @@ impl<T> WriteState<T> {
         self.overlay.bytes()
     }
 
-    /// Bounds the retry marks and the changed keys by this size each.
+    /// Bounds the retry marks, the changed keys and the holds by this size each.
     pub(super) fn set_memory_share(&mut self, bytes: usize) {
         self.marks.set_memory_share(bytes);
         self.changes.trim(bytes);
+        self.holds.set_memory_share(bytes);
     }
 
     /// The memory that changes with each round.
     pub(super) fn working_bytes(&self) -> usize {
-        self.overlay.bytes() + self.prefetches.bytes()
+        self.overlay.bytes() + self.prefetches.bytes() + self.holds.table().bytes()
     }
 
     /// The memory that stays for many rounds.

@@ -152,6 +152,28 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::counter("strata_commands", &[], "Commands answered.", |node, out| {
         out.set(node.counters.commands.sum());
     }),
+    Metric::counter(
+        "strata_transactions_total",
+        &["outcome"],
+        "Transactions across shards that this node has coordinated.",
+        |node, out| {
+            let counts = &node.counters.transactions;
+            let outcomes = [("committed", &counts.committed), ("aborted", &counts.aborted), ("unknown", &counts.unknown)];
+            outcomes.into_iter().for_each(|(outcome, count)| out.add(&[&outcome], count.load(Relaxed)));
+        },
+    ),
+    Metric::counter("strata_transaction_retries_total", &[], "Attempts of those transactions beyond the first.", |node, out| {
+        out.set(node.counters.transactions.retries.load(Relaxed));
+    }),
+    Metric::counter("strata_transaction_conflicts_total", &[], "Times that a command has met a key held by one of them.", |node, out| {
+        out.set(node.counters.conflicts.count.load(Relaxed));
+    }),
+    Metric::counter("strata_transaction_waits_total", &[], "Times that a command has waited for such a key.", |node, out| {
+        out.set(node.counters.conflicts.waits.load(Relaxed));
+    }),
+    Metric::counter("strata_transaction_recoveries_total", &[], "Attempts to finish one whose coordinator was silent.", |node, out| {
+        out.set(node.counters.transactions.recoveries.load(Relaxed));
+    }),
     Metric::counter("strata_command_errors", &[], "Error replies, including redirections and mistakes of clients.", |node, out| {
         out.set(node.counters.errors.load(Relaxed));
     }),

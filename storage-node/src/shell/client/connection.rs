@@ -357,6 +357,10 @@ impl Connection {
             self.writes.begin();
         }
         self.track(&call);
+        call.spans_shards = self.spans_shards(&pipeline.batch.routes);
+        if pipeline.batch.script_shard.is_some_and(|shard| self.router.shard_of(&call) != Some(shard)) {
+            Box::pin(self.answer(pipeline, output)).await?;
+        }
         let Some((call, mut timer)) = self.serve_in_batch(self.port_for(&call), call, timer, pipeline) else {
             return Ok(ControlFlow::Continue(()));
         };
@@ -500,6 +504,11 @@ impl Connection {
             refusal @ Reply::Error(_) => Err(refusal),
             libraries => Ok(libraries),
         }
+    }
+
+    /// Whether its calls may take any keys of its table.
+    fn spans_shards(&self, routes: &RouteTable) -> bool {
+        self.session.port == Port::Plain && self.router.spans_shards(routes)
     }
 
     /// The port whose manners a call is answered with. Libraries lie in one shard of the table, and whoever loads one on every node means the cluster.

@@ -88,6 +88,10 @@ impl LocalNode for Local {
         }
     }
 
+    fn count_conflict(&self, table: TableId, meta_key: Option<&[u8]>, waits: bool) {
+        self.view().into_iter().for_each(|view| view.counters.conflicts.note(table, meta_key, waits));
+    }
+
     fn count_expired(&self, keys: u64) {
         self.expired.add(keys);
     }

@@ -24,7 +24,7 @@ use strata_kv::{
     connection::{
         acl::Users,
         pubsub::Listeners,
-        session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Session, node_id},
+        session::{ClusterNode, ClusterView, LedRange, Node, NodeFacts, Session, TransactionFacts, node_id},
         settings::Settings,
         shared::CHANGED,
         statistics::Statistics,
@@ -66,11 +66,26 @@ pub struct ClientCounters {
     pub input_bytes: Counter,
     /// Bytes that were sent to them so far.
     pub output_bytes: Counter,
+    /// The transactions across shards that it has coordinated.
+    pub transactions: super::router::TransactionCounts,
+    /// Where commands have met such transactions, on the shards that it leads.
+    pub conflicts: super::conflicts::Conflicts,
     /// How long commands took.
     pub latencies: Latencies,
 }
 
 impl ClientCounters {
+    /// The node's counts, and the keys of one table.
+    fn transactions_of(&self, table: strata_base::TableId, spans_shards: bool) -> TransactionFacts {
+        const SHOWN_KEYS_MAX: usize = 10;
+        let (counts, conflicts) = (&self.transactions, &self.conflicts);
+        let [committed, aborted, unknown, retries, recoveries] =
+            [&counts.committed, &counts.aborted, &counts.unknown, &counts.retries, &counts.recoveries].map(|count| count.load(Relaxed));
+        let (keys, waits) = (conflicts.most_frequent(table, SHOWN_KEYS_MAX), conflicts.waits.load(Relaxed));
+        let conflicts = conflicts.count.load(Relaxed);
+        TransactionFacts { spans_shards, committed, aborted, unknown, retries, conflicts, waits, recoveries, keys }
+    }
+
     fn totals(&self) -> [u64; 4] {
         [self.accepted.load(Relaxed), self.refused.load(Relaxed), self.commands.sum(), self.errors.load(Relaxed)]
     }
@@ -184,8 +199,10 @@ impl Node for NodeInTable<'_> {
         let (cpu_user_us, cpu_system_us) = cpu_micros();
         let (disk_total_bytes, disk_free_bytes) = disk_bytes(&self.data_dir).unwrap_or_default();
         let leases = all.iter().filter_map(|route| routes.lease(route.shard)).map(|lease| lease.counts());
+        let table = routes.table(self.table).map(|table| table.id);
         let [blocking_keys, blocking_keys_on_nokey] = self.counters.blocked_keys.totals();
         NodeFacts {
+            transactions: table.map(|id| self.counters.transactions_of(id, routes.catalog().spans_shards(id))).unwrap_or_default(),
             blocking_keys,
             blocking_keys_on_nokey,
             cached_scripts: self.clients.scripts().count() as u64,
@@ -350,6 +367,7 @@ impl Node for NodeInTable<'_> {
     fn reset_statistics(&self) {
         let Local { hits, misses, expired, .. } = self.local;
         [hits, misses, expired].into_iter().for_each(Counter::reset);
+        self.counters.conflicts.forget_keys();
         self.counters.reset();
         self.clients.evictor.evicted_at_reset.store(self.clients.evictor.evicted.load(Relaxed), Relaxed);
     }

@@ -99,6 +99,8 @@ pub struct Clients {
     peers: Peers,
     /// What other nodes have told their cluster clients. The channel is the name of the table.
     pub notices: broadcast::Sender<Publication>,
+    /// The transactions across shards that leaders on this node want finished.
+    pub recoveries: broadcast::Sender<crate::host::Recovery>,
     /// Who caches what.
     pub tracked: TrackedTables,
     /// The connections that hear all commands, each with the name of its table.
@@ -120,6 +122,7 @@ impl Clients {
             scripts: Mutex::default(),
             peers,
             notices: broadcast::channel(NOTICES_MAX).0,
+            recoveries: broadcast::channel(crate::limits::RECOVERIES_MAX).0,
             tracked: TrackedTables::default(),
             monitors: Mutex::default(),
             has_monitors: AtomicBool::new(false),

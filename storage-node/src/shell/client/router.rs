@@ -9,7 +9,7 @@ use crate::{
     pipeline::retry::Attempts,
     routes::{Route, RouteTable, TableRoutes},
     shell::{
-        client::eviction::Gauge,
+        client::{eviction::Gauge, node_view::NodeView},
         peer::client::Peers,
         runtime::{
             deadline,
@@ -43,6 +43,7 @@ mod archived;
 mod batch;
 mod change_stream;
 mod coverage;
+mod cross_shard;
 mod cursors;
 mod fan_out;
 mod memory;
@@ -52,6 +53,7 @@ mod waiting;
 mod window;
 
 pub use batch::{Batch, Begun};
+pub use cross_shard::TransactionCounts;
 use memory::{MemoryWait, ReplyMemory};
 pub use replies::NO_MEMORY;
 use table::{Binding, REPLACED};
@@ -66,6 +68,7 @@ const HOLD: Duration = Duration::from_millis(20);
 pub struct Router {
     host: HostHandle,
     peers: Peers,
+    node: Arc<NodeView>,
     table: Binding,
     /// Chooses among the streams to another node.
     client_id: u64,
@@ -77,6 +80,7 @@ pub struct Router {
     cursors: Arc<cursors::Cursors>,
     rounds: Arc<Mutex<coverage::Rounds>>,
     windows: Arc<ReplyWindows>,
+    threads: Arc<cross_shard::Threads>,
     /// In the router of one blocking call: whether its client has withdrawn it.
     withdrawn: Option<watch::Receiver<bool>>,
 }
@@ -108,15 +112,18 @@ impl Target {
 }
 
 impl Router {
-    /// A router for the default table, over a host and its peers.
-    pub fn new(host: HostHandle, peers: Peers) -> Router {
-        let random = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms).u32(..);
+    /// A router for the default table, over a node and its peers.
+    pub fn new(node: Arc<NodeView>, peers: Peers) -> Router {
+        let host = node.host.clone();
+        let mut rng = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms);
+        let (random, threads) = (rng.u32(..), Arc::new(cross_shard::Threads::new(rng.u64(..) ^ host.clock.micros())));
         let cursors = Arc::new(cursors::Cursors::new(&host.memory));
         let rounds = Arc::new(Mutex::new(coverage::Rounds::new(random)));
         let windows = Arc::new(ReplyWindows::new(std::thread::available_parallelism().map_or(1, |cores| cores.get())));
         Router {
             host,
             peers,
+            node,
             table: Binding::DEFAULT,
             client_id: 0,
             batches: None,
@@ -124,6 +131,7 @@ impl Router {
             cursors,
             rounds,
             windows,
+            threads,
             withdrawn: None,
         }
     }
@@ -242,7 +250,9 @@ impl Router {
             },
             Run::AnyShard(_) => Box::pin(self.route_anywhere(port, call, deadline)).await,
             Run::UntilArchived(_) => Box::pin(self.wait_archived(&call)).await,
-            Run::Exec | Run::Hop | Run::Connection(_) => Reply::Error(ErrorReply::new("ERR this command is answered by the connection")),
+            Run::Step(_) | Run::Exec | Run::Hop | Run::Connection(_) => {
+                Reply::Error(ErrorReply::new("ERR this command is answered by the connection"))
+            }
         }
     }
 
@@ -252,6 +262,9 @@ impl Router {
             // A count of keys that is none: any shard refuses it in the command's own words.
             (_, Ok(None)) => self.route_slot(Port::Plain, call, 0, deadline).await,
             (Port::Cluster, Err(error)) => Reply::Error(error),
+            (Port::Plain, Err(_)) if call.spans_shards && (call.merging().is_none() || !call.wrappers.is_empty()) => {
+                Box::pin(self.route_across(call)).await
+            }
             (Port::Plain, Err(_)) => Box::pin(self.route_split(call, deadline)).await,
         }
     }
@@ -269,16 +282,36 @@ impl Router {
         Reply::Error(ErrorReply::new(format!("{}; its replica on this node is damaged ({reason}): {remedy}", error.text())))
     }
 
-    /// Goes on with the attempts of a call for one slot, across splits: a child has the marks of its parent.
+    /// Goes on with the attempts of a call for one slot, and returns the client's reply.
     async fn retry_slot(&self, port: Port, (call, attempts): (&Call, &mut Attempts), slot: u16, deadline: Instant) -> Reply {
+        let (shard, outcome) = self.try_slot(port, (call, attempts), slot, deadline).await;
+        self.with_damage(shard, self.conclude(port, call, outcome).await)
+    }
+
+    /// The reply to a call whose attempts are over. A script that needs other slots begins anew, across shards.
+    async fn conclude(&self, port: Port, call: &Call, outcome: Outcome) -> Reply {
+        match outcome {
+            Outcome::NotDone(NotDone::OtherSlots) => Box::pin(self.route_across(call.clone())).await,
+            outcome => to_reply(port, outcome),
+        }
+    }
+
+    /// Goes on with the attempts of a call for one slot, across splits: a child has the marks of its parent. Also returns the last shard.
+    async fn try_slot(
+        &self,
+        port: Port,
+        (call, attempts): (&Call, &mut Attempts),
+        slot: u16,
+        deadline: Instant,
+    ) -> (Option<ShardId>, Outcome) {
         loop {
             let target = match self.await_table(port, deadline, |table| Some(Target::of(table.by_slot(slot)?, slot))).await {
                 Ok(target) => target,
-                Err(refusal) if refusal == REPLACED => return refusal,
-                Err(_) => return self.with_damage(None, to_reply(port, attempts.give_up(NotDone::NotLeader(None)))),
+                Err(refusal) if refusal == REPLACED => return (None, Outcome::Reply(refusal)),
+                Err(_) => return (None, attempts.give_up(NotDone::NotLeader(None))),
             };
-            if let Some(reply) = self.retry_shard(port, (call, attempts), target, deadline).await {
-                return self.with_damage(Some(target.shard), reply);
+            if let Some(outcome) = self.try_shard(port, (call, attempts), target, deadline).await {
+                return (Some(target.shard), outcome);
             }
         }
     }
@@ -286,30 +319,30 @@ impl Router {
     /// Routes one shard's part of a call for several slots. None if it had no effect and its shard has split: it must be divided anew.
     async fn route_one(&self, port: Port, call: &Call, target: Target, deadline: Instant) -> Option<Reply> {
         let mut attempts = self.attempts_of(call);
-        let reply = self.retry_shard(port, (call, &mut attempts), target, deadline).await;
+        let reply = self.try_shard(port, (call, &mut attempts), target, deadline).await.map(|outcome| to_reply(port, outcome));
         // Both halves would repeat the reply of the whole.
         reply.or_else(|| attempts.is_uncertain().then(|| unknown("its leader was lost while its shard split")))
     }
 
     /// Tries until the command is done, refused, of unknown fate, or overdue. None if its shard has split.
-    async fn retry_shard(&self, port: Port, (call, attempts): (&Call, &mut Attempts), target: Target, deadline: Instant) -> Option<Reply> {
+    async fn try_shard(&self, port: Port, (call, attempts): (&Call, &mut Attempts), target: Target, deadline: Instant) -> Option<Outcome> {
         let (mut routes, mut memory, mut deadline) = (self.host.routes.clone(), self.memory_wait(), deadline);
         loop {
             // After an unknown outcome, only a retry can tell what was taken.
             if self.is_withdrawn() && !attempts.is_uncertain() {
-                return Some(Reply::NullArray);
+                return Some(Outcome::Reply(Reply::NullArray));
             }
             let leader = {
                 routes.mark_unchanged();
                 let routes = self.routes();
                 let is_current = |route: &&Route| self.table(&routes).is_some_and(|table| table.id == route.table);
-                let Some(route) = routes.by_shard(target.shard).filter(is_current) else { return Some(REPLACED) };
+                let Some(route) = routes.by_shard(target.shard).filter(is_current) else { return Some(Outcome::Reply(REPLACED)) };
                 (route.slots == target.slots).then_some(route.leader)?
             };
             let mut why = NotDone::NotLeader(None);
             if let Some(leader) = leader {
                 if leader != self.host.store && port == Port::Cluster {
-                    return Some(self.moved(target.slot, leader));
+                    return Some(Outcome::Reply(self.moved(target.slot, leader)));
                 }
                 let attempt = child_span!(&spans::current(), "attempt", shard = %target.shard, %leader);
                 let outcome = Box::pin(self.try_once((call, attempts), &target, leader).instrument(attempt)).await;
@@ -317,7 +350,7 @@ impl Router {
                     // The next attempt has no tag, so there is nothing to wait for.
                     ControlFlow::Continue(NotDone::Untracked) => continue,
                     ControlFlow::Continue(refused) => why = refused,
-                    ControlFlow::Break(outcome) => return Some(to_reply(port, outcome)),
+                    ControlFlow::Break(outcome) => return Some(outcome),
                 }
             }
             memory.iter_mut().for_each(MemoryWait::leave_window);
@@ -327,14 +360,14 @@ impl Router {
                 let window = window.as_deref();
                 if let Some(Err(error)) = Box::pin(self.unless_withdrawn(attempts.is_uncertain(), memory.wait(needed_bytes, window))).await
                 {
-                    return Some(if attempts.is_uncertain() { to_reply(port, attempts.give_up(why)) } else { Reply::Error(error) });
+                    return Some(if attempts.is_uncertain() { attempts.give_up(why) } else { Outcome::Reply(Reply::Error(error)) });
                 }
                 // That wait has a deadline of its own.
                 deadline = command_deadline();
                 continue;
             }
             if deadline::has_come(deadline) {
-                return Some(to_reply(port, attempts.give_up(why)));
+                return Some(attempts.give_up(why));
             }
             hold(&mut routes, deadline).await;
         }

@@ -183,6 +183,7 @@ impl ForwardLink {
                 database: call.keyspace.database.into(),
                 rights: call.rights.as_ref().map(|rights| rights.encode()),
                 waits_since_ms: call.waits_since_ms,
+                spans_shards: call.spans_shards,
                 trace,
             });
         }
@@ -381,7 +382,7 @@ impl Served {
             let token = Token::in_batch(self.completions.expect(request.id), &span);
             let call = call_of(request.arguments, request.database).and_then(|call| {
                 let rights = request.rights.map(|text| self.rights(&text)).transpose()?;
-                Ok(Call { rights, waits_since_ms: request.waits_since_ms, ..call })
+                Ok(Call { rights, waits_since_ms: request.waits_since_ms, spans_shards: request.spans_shards, ..call })
             });
             let refusal = match call {
                 _ if request.to != self.host.store.0 => Outcome::NotDone(NotDone::NotLeader(None)),

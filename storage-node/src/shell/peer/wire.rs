@@ -312,6 +312,8 @@ pub fn outcome_to_wire(id: u64, outcome: &Outcome) -> proto::ForwardReply {
                 NotDone::Overtaken => (Why::Overtaken, 0),
                 NotDone::Untracked => (Why::Untracked, 0),
                 NotDone::OneZone => (Why::OneZone, 0),
+                NotDone::Held => (Why::Held, 0),
+                NotDone::OtherSlots => (Why::OtherSlots, 0),
             };
             proto::forward_reply::Outcome::NotDone(proto::NotDone { why: why.into(), leader, needed_bytes })
         }
@@ -344,6 +346,8 @@ pub fn outcome_from_wire(reply: proto::ForwardReply) -> Outcome {
             Why::Overtaken => NotDone::Overtaken,
             Why::Untracked => NotDone::Untracked,
             Why::OneZone => NotDone::OneZone,
+            Why::Held => NotDone::Held,
+            Why::OtherSlots => NotDone::OtherSlots,
         }),
         Some(proto::forward_reply::Outcome::Unknown(_)) => Outcome::Unknown("the leader does not know its fate"),
         None => Outcome::Unknown("the leader's answer is of an unknown kind"),

@@ -1,7 +1,7 @@
 //! The parent's part of a split.
 //!
 //! ```text
-//! the catalog orders it ─► members flush ─► the leader drains its writes, ends its lease, and proposes the split entry
+//! the catalog orders it ─► members flush ─► the leader drains its holds and writes, ends its lease, and proposes the split entry
 //! each replica: holds that entry ─► the child is linked and recorded (split_child.rs) ─► applies it, and has the lower half
 //! ```
 //!
@@ -15,7 +15,7 @@ use crate::{
         HostEvent, NotDone,
         mail::message::Task,
         node_state::NodeState,
-        shard::{context::LoopContext, replica::Replica},
+        shard::{context::LoopContext, replica::Replica, write::holds},
     },
 };
 use strata_base::{
@@ -75,7 +75,7 @@ pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopCon
     let Some(child) = ordered_child(replica, cx).filter(|_| !replica.raft.is_flushing()) else { return };
     if replica.split.flushed_for.replace(child) != Some(child) {
         replica.begin_flush(cx);
-    } else if replica.may_step(cx) {
+    } else if replica.may_step(cx) && (holds::drain(replica, cx.env.tick) || planted(Mistake::SplitUndrained)) {
         replica.split.pause = Pause::Draining(cx.env.now.monotonic_ms);
     }
 }

@@ -11,7 +11,7 @@ use crate::{
             archive_feed::archived_entry,
             context::LoopContext,
             lifecycle::{damage, recovery, split},
-            replica::Replica,
+            replica::{Lead, Replica},
         },
     },
     limits,
@@ -116,6 +116,10 @@ impl<T> Replica<T> {
         let Some(tablet) = &self.tablet else { return self.stop(cx, "it has entries to apply and no tablet".to_owned()) };
         self.writes.observe(&changes);
         self.warn_lease(applied.hlc);
+        // Another leader's entries may belong to transactions whose holds this one has not seen.
+        if self.lead != Lead::Serving(applied.term) {
+            self.writes.holds.stripes().close();
+        }
         if let Err(error) = tablet.write(changes) {
             // A repair delivers these entries again. But new members, slots and documents are in effect already, and cannot be taken back.
             return if changes_shard { self.stop(cx, error.to_string()) } else { damage::on_failed_write(self, cx, error.to_string()) };

@@ -5,7 +5,7 @@
 //! before it is applied; then the host keeps that moment of the tablet for it, and the queue goes on. It sees the time of the last applied entry, so that it
 //! takes nothing for expired of which the log does not know.
 
-use super::{barrier::Reading, budget::ReadBudget};
+use super::{barrier::Reading, budget::ReadBudget, stripes::Stripes};
 use crate::{
     bridge::{ViewReader, read_atomically},
     host::{
@@ -45,7 +45,7 @@ use strata_kv::{
         record::Stub,
     },
     upkeep::tiering,
-    view::{LogArchived, WithFrames},
+    view::{ClearCheck, LogArchived, WithFrames, holds::Holds},
 };
 
 /// The right to read a tablet at any later moment: when it was given, this node led, and nobody else could.
@@ -60,6 +60,16 @@ pub struct Grant {
     pub(in crate::host::shard) uses: Option<Arc<Uses>>,
     /// Once this is set, the tablet may lack keys that the command was admitted for.
     pub(in crate::host::shard) was_split: Arc<AtomicBool>,
+    /// None on a follower, and where the moment has the holds.
+    pub(in crate::host::shard) stripes: Option<Arc<Stripes>>,
+}
+
+/// How a read outside the queue learns that a transaction across shards holds one of its keys.
+#[derive(Clone, Copy)]
+pub(crate) enum HoldCheck<'a> {
+    None,
+    Stripes(&'a ClearCheck<'a>),
+    Copy(&'a Holds),
 }
 
 /// How long a read takes a processor. Long ones have few threads, and wait for each other.
@@ -90,11 +100,13 @@ pub(crate) struct KeptMoment {
     /// Counts those that are kept.
     counted: Arc<()>,
     write_pool: Arc<WritePool>,
+    /// The holds of that moment.
+    holds: Arc<Holds>,
 }
 
 impl KeptMoment {
-    pub(crate) fn new(moment: Box<dyn TabletMoment>, common: &Common) -> KeptMoment {
-        KeptMoment { moment, counted: common.moments.clone(), write_pool: common.write_pool.clone() }
+    pub(crate) fn new(moment: Box<dyn TabletMoment>, common: &Common, holds: &Arc<Holds>) -> KeptMoment {
+        KeptMoment { moment, counted: common.moments.clone(), write_pool: common.write_pool.clone(), holds: holds.clone() }
     }
 
     /// A bucket that is down must leave half of the moments to commands that do not need it.
@@ -144,7 +156,7 @@ pub enum DiskReadDone<T> {
 
 /// A cold read that could not be answered from the disk.
 pub enum DiskReadReturn<T> {
-    /// The key is expired by the clock only, which is for the queue to say.
+    /// The key is expired by the clock only, which is for the queue to say. Or the command must wait there for a held key.
     Queue(Command<T>),
     /// It is a write, and this is what it came to.
     Evaluated(Box<Evaluated<T>>),
@@ -187,36 +199,38 @@ impl<T> DiskRead<T> {
 
     /// Reads one moment of the tablet, not before the read was granted. Waits for the disk. `clock` shows the host's monotonic time, in milliseconds.
     pub fn perform(self, clock: impl Fn() -> u64 + Send + 'static) -> DiskReadDone<T> {
-        let DiskRead { grant: Grant { tablet, generation, hlc, facts, moment, length, uses, was_split }, deadline_ms, command, frames } =
-            self;
-        if moment.is_some() && command.call.spec.is_write() && (command.room.is_spent() || deadline_ms <= clock()) {
-            return DiskReadDone::Returned(unevaluated(command, hlc, deadline_ms));
+        let DiskRead { grant, deadline_ms, command, .. } = &self;
+        let (hlc, facts, deadline_ms) = (grant.hlc, grant.facts, *deadline_ms);
+        if let Some(kept) = grant.moment.as_ref().filter(|_| command.call.spec.is_write()) {
+            if command.room.is_spent() || deadline_ms <= clock() {
+                return DiskReadDone::Returned(unevaluated(self.command, hlc, deadline_ms));
+            }
+            let (room, pool, holds) = (command.room.clone(), kept.write_pool.clone(), kept.holds.clone());
+            let found = read_moment(kept, command.call.clone(), move |reader, call| {
+                offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, &room, (pool, &holds), call, (hlc, facts))
+            });
+            let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command: self.command, found };
+            return DiskReadDone::Returned(DiskReadReturn::Evaluated(Box::new(evaluated)));
         }
         // A read with a moment has had its turn in the queue, before the command that has spent the room.
-        if let Some(why) = command.room.shortage().filter(|_| moment.is_none()) {
-            return DiskReadDone::Refused { token: command.token, why };
+        let refusal = command.room.shortage().filter(|_| grant.moment.is_none()).or((deadline_ms <= clock()).then_some(NotDone::Deadline));
+        if let Some(why) = refusal {
+            return DiskReadDone::Refused { token: self.command.token, why };
         }
-        if deadline_ms <= clock() {
-            return DiskReadDone::Refused { token: command.token, why: NotDone::Deadline };
-        }
+        let found = self.read(clock);
+        self.conclude(found)
+    }
+
+    fn read(&self, clock: impl Fn() -> u64 + Send + 'static) -> Result<Option<Reply>, ReadError> {
+        let DiskRead { grant: Grant { tablet, hlc, facts, moment, length, uses, stripes, .. }, deadline_ms, command, frames } = self;
+        let (hlc, facts, length, deadline_ms) = (*hlc, *facts, *length, *deadline_ms);
         let (room, metering) = (command.room.clone(), if moment.is_some() { Metering::LastChance } else { Metering::Read });
-        let moment = match moment {
-            Some(kept) if command.call.spec.is_write() => {
-                let pool = kept.write_pool.clone();
-                let found = read_moment(&kept, command.call.clone(), move |reader, call| {
-                    offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, &room, pool, call, (hlc, facts))
-                });
-                let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command, found };
-                return DiskReadDone::Returned(DiskReadReturn::Evaluated(Box::new(evaluated)));
-            }
-            moment => moment,
-        };
-        let (fetched, is_kept, by) = (frames.clone(), moment.is_some(), uses.clone());
-        let in_time = move |reader: &dyn Read, call: &Call| {
+        let (fetched, by) = (frames.clone(), uses.clone());
+        let in_time = move |reader: &dyn Read, call: &Call, holds: HoldCheck<'_>| {
             let reader = InTime { reader, clock: &clock, deadline_ms, left: Cell::new(0) };
             let budget = ReadBudget::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
             let with_frames = WithFrames { tablet: &budget, frames: &fetched };
-            let found = evaluate_read(Meter::new(&with_frames, &room, metering), call, (hlc, facts), by.as_ref());
+            let found = evaluate_read(Meter::new(&with_frames, &room, metering), call, (hlc, facts), by.as_ref(), holds);
             found.map_err(|error| match error {
                 _ if budget.lacked_records() => ReadError::Long,
                 ReadError::Frozen(first) => {
@@ -226,36 +240,49 @@ impl<T> DiskRead<T> {
                 error => error,
             })
         };
-        let found = match &moment {
-            Some(kept) => read_moment(kept, command.call.clone(), in_time),
+        let is_clear = stripes.as_deref().map(Stripes::begin_read);
+        let check = is_clear.as_ref().map_or(HoldCheck::None, |is_clear| HoldCheck::Stripes(is_clear));
+        match moment {
+            Some(kept) => {
+                let holds = kept.holds.clone();
+                read_moment(kept, command.call.clone(), move |reader, call| in_time(reader, call, HoldCheck::Copy(&holds)))
+            }
             None if length == Length::Short && command.call.spec.flags.contains(&"fast") => {
-                read_atomically(&*tablet, Reach::Disk, |reader| in_time(reader, &command.call))
+                read_atomically(&**tablet, Reach::Disk, |reader| in_time(reader, &command.call, check))
             }
             // Any other read may take long, and would then meet a write and begin again.
-            None => in_time(&ViewReader(tablet.snapshot()), &command.call),
-        };
-        match found {
-            _ if !is_kept && was_split.load(Ordering::SeqCst) => DiskReadDone::Refused { token: command.token, why: NotDone::Busy },
-            Err(ReadError::Long) if length == Length::Unknown => {
-                let grant = Grant { tablet, generation, hlc, facts, moment: None, length: Length::Long, uses, was_split };
-                DiskReadDone::Long(Box::new(DiskRead { grant, deadline_ms, command, frames }))
+            None => in_time(&ViewReader(tablet.snapshot()), &command.call, check),
+        }
+    }
+
+    fn conclude(mut self, found: Result<Option<Reply>, ReadError>) -> DiskReadDone<T> {
+        let is_kept = self.grant.moment.is_some();
+        let why = match found {
+            _ if !is_kept && self.grant.was_split.load(Ordering::SeqCst) => NotDone::Busy,
+            Err(ReadError::Long) if self.grant.length == Length::Unknown => {
+                (self.grant.moment, self.grant.length) = (None, Length::Long);
+                return DiskReadDone::Long(Box::new(self));
             }
-            Err(ReadError::Cold | ReadError::Long) => DiskReadDone::Refused { token: command.token, why: command.room.why_stopped() },
-            Err(ReadError::Absent) => DiskReadDone::Refused { token: command.token, why: NotDone::Loading },
-            Err(ReadError::Frozen(_)) if moment.as_ref().is_some_and(|kept| !kept.may_await_bucket()) => {
-                DiskReadDone::Refused { token: command.token, why: NotDone::Frozen }
-            }
-            Err(ReadError::Frozen(wanted)) => {
-                let grant = Grant { tablet, generation, hlc, facts, moment, length, uses, was_split };
-                DiskReadDone::Frozen(Box::new(DiskRead { grant, deadline_ms, command, frames }), wanted)
+            Err(ReadError::Cold | ReadError::Long) => self.command.room.why_stopped(),
+            Err(ReadError::Absent) => NotDone::Loading,
+            Err(ReadError::Frozen(_)) if self.grant.moment.as_ref().is_some_and(|kept| !kept.may_await_bucket()) => NotDone::Frozen,
+            Err(ReadError::Frozen(wanted)) => return DiskReadDone::Frozen(Box::new(self), wanted),
+            // Its turn in the queue is over, and writes of its pipeline may have passed it.
+            Err(ReadError::Held(_)) if is_kept => NotDone::Held,
+            Err(ReadError::OtherSlots) if is_kept => NotDone::OtherSlots,
+            Ok(None) | Err(ReadError::Held(_) | ReadError::OtherSlots) => {
+                return DiskReadDone::Returned(DiskReadReturn::Queue(Command { is_beside_queue: false, ..self.command }));
             }
             Ok(Some(reply)) => {
-                command.room.take(&reply);
-                DiskReadDone::Answered { token: command.token, reply }
+                self.command.room.take(&reply);
+                return DiskReadDone::Answered { token: self.command.token, reply };
             }
-            Ok(None) => DiskReadDone::Returned(DiskReadReturn::Queue(Command { is_beside_queue: false, ..command })),
-            Err(error) => DiskReadDone::Returned(DiskReadReturn::Failed { command, generation, reason: error.to_string() }),
-        }
+            Err(error @ (ReadError::Storage(_) | ReadError::Corrupt { .. })) => {
+                let (command, generation, reason) = (self.command, self.grant.generation, error.to_string());
+                return DiskReadDone::Returned(DiskReadReturn::Failed { command, generation, reason });
+            }
+        };
+        DiskReadDone::Refused { token: self.command.token, why }
     }
 
     /// Nobody has room for it. A write goes back to the host, whose queue waits for it; whoever waits for anything else is told.
@@ -382,10 +409,16 @@ pub(crate) fn evaluate_read(
     call: &Call,
     (hlc, mut facts): (Hlc, Facts),
     uses: Option<&Arc<Uses>>,
+    holds: HoldCheck<'_>,
 ) -> Result<Option<Reply>, ReadError> {
     let mut empty = Overlay::default();
     Uses::tell(uses, hlc, &mut facts);
-    let mut view = View::with_facts(&meter, &mut empty, hlc, facts);
+    let view = View::with_facts(&meter, &mut empty, hlc, facts);
+    let mut view = match holds {
+        HoldCheck::None => view,
+        HoldCheck::Stripes(is_clear) => view.with_clear_check(is_clear),
+        HoldCheck::Copy(holds) => view.with_holds(holds),
+    };
     let reply = match meter.evaluate(call, &mut view) {
         Ok(reply) => reply,
         Err(Failure::Reply(error)) => Reply::Error(error),
@@ -428,16 +461,15 @@ impl<T> Replica<T> {
             Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: cx.env.settings.script_clock, ..facts };
         let budget = ReadBudget::new(in_memory, cx.env.settings.records_at_once);
         let meter = Meter::new(&budget, &queued.command.room, Metering::Read);
-        let found = evaluate_read(meter, &queued.command.call, (hlc, facts), self.uses.as_ref());
+        let stripes = self.writes.holds.stripes().clone();
+        let found = evaluate_read(meter, &queued.command.call, (hlc, facts), self.uses.as_ref(), HoldCheck::Stripes(&stripes.begin_read()));
         match found {
             Ok(Some(reply)) => {
                 queued.command.room.take(&reply);
                 cx.env.done(queued.command.token, Outcome::Reply(reply));
             }
-            Ok(None) => {
-                // In the queue its expiry becomes part of the log before anybody hears of it.
-                self.writes.push(queued);
-            }
+            // In the queue its expiry becomes part of the log before anybody hears of it, and it can wait for a held key.
+            Ok(None) | Err(ReadError::Held(_) | ReadError::OtherSlots) => self.writes.push(queued),
             Err(ReadError::Cold) if queued.command.room.is_spent() => {
                 cx.env.refuse(queued.command.token, queued.command.room.why_stopped())
             }
@@ -454,6 +486,7 @@ impl<T> Replica<T> {
                     moment: None,
                     uses,
                     was_split: self.reads.was_split(),
+                    stripes: Some(stripes.clone()),
                 };
                 let read = DiskRead { grant, deadline_ms: queued.deadline_ms, command: queued.command, frames: Vec::new() };
                 cx.env.effects.push(Effect::Read(Box::new(read)));
@@ -467,7 +500,7 @@ impl<T> Replica<T> {
     pub(crate) fn read_this_moment(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, facts: Facts) {
         let Some(tablet) = self.tablet.clone() else { return cx.env.refuse(queued.command.token, NotDone::Stopped) };
         let Ok(moment) = tablet.clone().moment(Access::Random) else { return cx.env.refuse(queued.command.token, NotDone::Busy) };
-        let moment = Some(KeptMoment::new(moment, &cx.node.common));
+        let moment = Some(KeptMoment::new(moment, &cx.node.common, self.writes.holds.table()));
         let uses = self.uses.clone();
         // The moment's own thread reads, and cannot begin again. What has keys is bounded by their size, and does not wait behind walks over all keys.
         let length = if matches!(queued.command.call.spec.run, Run::Keyed { .. }) { Length::Short } else { Length::Long };
@@ -480,6 +513,7 @@ impl<T> Replica<T> {
             moment,
             uses,
             was_split: self.reads.was_split(),
+            stripes: None,
         };
         self.reads.readings.push(Reading::Kept(Box::new(DiskRead::of_moment(grant, queued))));
     }

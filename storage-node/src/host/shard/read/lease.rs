@@ -18,7 +18,8 @@
 
 use super::{
     budget::ReadBudget,
-    disk::{Grant, Length, evaluate_read},
+    disk::{Grant, HoldCheck, Length, evaluate_read},
+    stripes::Stripes,
 };
 use crate::{
     bridge::read_atomically,
@@ -76,6 +77,8 @@ pub struct ReadLease {
     /// Where reads are noted of values that nobody had used for a while.
     uses: Option<Arc<Uses>>,
     was_split: Arc<AtomicBool>,
+    /// None for a follower, whose reads ignore holds.
+    stripes: Option<Arc<Stripes>>,
 }
 
 impl std::fmt::Debug for ReadLease {
@@ -146,7 +149,8 @@ impl ReadLease {
                 // The moment that counts is this one, as for reads that the host grants: the disk may answer after the lease has ended.
                 let (tablet, generation, uses, was_split) =
                     (self.tablet.clone(), self.generation, self.uses.clone(), self.was_split.clone());
-                return Leased::Disk(Box::new(Grant { tablet, generation, hlc, facts, length, moment: None, uses, was_split }));
+                let stripes = self.stripes.clone();
+                return Leased::Disk(Box::new(Grant { tablet, generation, hlc, facts, length, moment: None, uses, was_split, stripes }));
             }
             Ok(_) | Err(_) => return Leased::Host,
         };
@@ -194,9 +198,11 @@ impl ReadLease {
 
     /// Evaluates over one moment of what memory holds. Also whether it visits too many records.
     fn read_memory(&self, room: &ReplyRoom, call: &Call, hlc: Hlc, facts: Facts) -> (Result<Option<Reply>, ReadError>, bool) {
+        let is_clear = self.stripes.as_deref().map(Stripes::begin_read);
+        let holds = is_clear.as_ref().map_or(HoldCheck::None, |is_clear| HoldCheck::Stripes(is_clear));
         read_atomically(&*self.tablet, Reach::Memory, |reader| {
             let budget = ReadBudget::new(reader, self.records_at_once);
-            let found = evaluate_read(Meter::new(&budget, room, Metering::Read), call, (hlc, facts), self.uses.as_ref());
+            let found = evaluate_read(Meter::new(&budget, room, Metering::Read), call, (hlc, facts), self.uses.as_ref(), holds);
             (found, budget.lacked_records())
         })
     }
@@ -245,6 +251,7 @@ impl<T> LoopContext<'_, T> {
             is_held: AtomicBool::new(false),
             uses: replica.uses.clone(),
             was_split: replica.reads.was_split(),
+            stripes: replica.group.is_leader().then(|| replica.writes.holds.stripes().clone()),
         }
     }
 
@@ -282,6 +289,7 @@ impl<T> Replica<T> {
 
     /// More was applied.
     pub(crate) fn tell_lease(&self) {
+        self.writes.holds.stripes().note_applied(self.applied.index);
         for lease in self.reads.lease.iter().chain(&self.reads.follower_lease) {
             let Applied { hlc, counts, .. } = self.applied;
             *lease.counts.lock().unwrap_or_else(PoisonError::into_inner) = counts;
@@ -400,6 +408,7 @@ mod tests {
         ReadLease {
             tablet,
             generation: 1,
+            stripes: None,
             facts: Facts::default(),
             level: AtomicU32::new(FeatureLevel::NEWEST.0),
             until_ms: AtomicU64::new(UNTIL_MS),

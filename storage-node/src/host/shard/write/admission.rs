@@ -4,7 +4,12 @@ use super::prefetch::Purpose;
 use crate::host::shard::context::LoopContext;
 use strata_archive::write::log::Fence;
 use strata_base::planted::{Mistake, planted};
-use strata_kv::{ErrorReply, command::Spec, view::scripts::Shortage};
+use strata_kv::{
+    ErrorReply,
+    command::{Run, Spec},
+    connection::cross_shard::StepKind,
+    view::scripts::Shortage,
+};
 
 impl<T> LoopContext<'_, T> {
     /// Whether this node may propose anything of its own accord, such as documents to agree on.
@@ -24,13 +29,13 @@ impl<T> LoopContext<'_, T> {
     }
 
     pub(super) fn refusals(&self) -> Refusals {
-        let of_writes = match self.archive.memory.fence {
-            Some(Fence::TakenOver) if planted(Mistake::TakeoverIgnored) => None,
-            Some(Fence::TakenOver) => Some(TAKEN_OVER),
-            Some(Fence::Superseded) => Some(SUPERSEDED),
-            None if self.node.has_room_to_delete() => None,
-            None if self.node.is_disk_exhausted() => Some(DISK_EXHAUSTED),
-            None => Some(RATION_SPENT),
+        let (of_writes, is_fenced) = match self.archive.memory.fence {
+            Some(Fence::TakenOver) if planted(Mistake::TakeoverIgnored) => (None, false),
+            Some(Fence::TakenOver) => (Some(TAKEN_OVER), true),
+            Some(Fence::Superseded) => (Some(SUPERSEDED), true),
+            None if self.node.has_room_to_delete() => (None, false),
+            None if self.node.is_disk_exhausted() => (Some(DISK_EXHAUSTED), false),
+            None => (Some(RATION_SPENT), false),
         };
         let is_archive_full = self.shared.is_archive_full(&self.env.settings, self.archive);
         let shortage = if !self.node.is_disk_full() {
@@ -41,7 +46,7 @@ impl<T> LoopContext<'_, T> {
         } else {
             Some(&BELOW_RESERVE)
         };
-        Refusals { of_writes, shortage }
+        Refusals { of_writes, is_fenced, shortage }
     }
 }
 
@@ -49,13 +54,23 @@ impl<T> LoopContext<'_, T> {
 pub(crate) struct Refusals {
     /// All that write.
     of_writes: Option<ErrorReply>,
+    /// Whether that is because somebody else continues the archive.
+    is_fenced: bool,
     /// Those that may grow the data.
     pub(super) shortage: Option<&'static Shortage>,
 }
 
+/// Whether a command asks to write. A transaction across shards does so by its Holds, and must then be able to end.
+pub(super) fn begins_write(command: &Spec) -> bool {
+    if let Run::Step(kind) = command.run { kind == StepKind::WritingHold } else { command.is_write() }
+}
+
 impl Refusals {
     pub(crate) fn of(&self, command: &Spec) -> Option<ErrorReply> {
-        let of_writes = self.of_writes.clone().filter(|_| command.is_write());
+        let of_writes = self.of_writes.clone().filter(|_| match command.run {
+            Run::Step(kind) if self.is_fenced => !kind.only_reads(),
+            _ => begins_write(command),
+        });
         // A script is judged while it runs, by its flags and its calls.
         let is_script = || matches!(command.name, "eval" | "evalsha" | "fcall" | "fcall|write");
         of_writes.or_else(|| self.shortage.filter(|_| command.denies_oom() && !is_script()).map(|shortage| shortage.error.clone()))

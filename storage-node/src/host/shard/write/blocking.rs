@@ -28,7 +28,7 @@ use std::{
 use strata_base::planted::{Mistake, planted};
 use strata_kv::{Effect, Family, Reply, command::Call, format::record::Keyspace};
 
-/// How long a line waits for a woken command that had no memory for its reply, in milliseconds.
+/// How long a line waits for a woken command that will come back, in milliseconds.
 const ABSENCE_MILLIS_MAX: u64 = 200;
 
 /// The order in which clients began to wait: by what their nodes say, so that a command that is asked again keeps its place; then by arrival here.
@@ -51,7 +51,7 @@ pub(crate) struct Waiting<T> {
     lines: BTreeSet<Position>,
     /// The last millisecond of each lease that ends while somebody may wait for it, with the key of its lock.
     alarms: BTreeSet<(u64, Bytes)>,
-    /// Woken commands that have left to reserve memory, each with the monotonic time at which its line goes on without it.
+    /// Woken commands that have left to reserve memory or to pop, each with the monotonic time at which its line goes on without it.
     absent: BTreeMap<WaitingPlace, (u64, Position)>,
 }
 
@@ -126,7 +126,14 @@ impl<T> Replica<T> {
         {
             self.writes.waiting.alarms.insert((end_ms, lock.key.clone()));
         }
-        let queued = Queued { waiting_place: Some(place), waiting_until_ms: Some(until_ms), woken_by: None, misses: 0, ..queued };
+        let queued = Queued {
+            waiting_place: Some(place),
+            waiting_until_ms: Some(until_ms),
+            woken_by: None,
+            misses: 0,
+            parked_place: None,
+            ..queued
+        };
         self.writes.waiting.put(place, WaitingCommand { queued, positions, until_ms });
     }
 
@@ -178,12 +185,18 @@ impl<T> Replica<T> {
         }
     }
 
+    /// A woken command has taken nothing, and its client comes back for the element. The line goes on with that write, or soon without it.
+    pub(super) fn keep_turn(&mut self, cx: &LoopContext<'_, T>, woken: Option<Position>) {
+        let until_ms = cx.env.now.monotonic_ms + ABSENCE_MILLIS_MAX;
+        self.writes.waiting.absent.extend(woken.map(|position| (position.place, (until_ms, position))));
+    }
+
     /// Refuses a command that its node will repeat. If it was woken, the rest of its line must not miss the write.
     pub(super) fn refuse_for_now(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, why: NotDone) {
         match (queued.woken(), why) {
             // It comes back for its element. If the next waiters were woken now, each would reserve as much in vain.
             (Some(position), NotDone::Memory { .. }) if queued.command.call.spec.is_write() => {
-                self.writes.waiting.absent.insert(position.place, (cx.env.now.monotonic_ms + ABSENCE_MILLIS_MAX, position));
+                self.keep_turn(cx, Some(position));
             }
             (woken, NotDone::Memory { .. } | NotDone::Busy) => self.pass_on(woken),
             // Its time is over, and so is the turn of those behind it.

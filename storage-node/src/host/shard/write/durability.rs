@@ -125,7 +125,7 @@ pub(in crate::host::shard) fn acknowledge_received<T>(replica: &mut Replica<T>, 
         let followers = state.received.iter().filter(|(_, last)| last.term == entry.term && last.index >= *index);
         let holders: Vec<PeerId> = followers.map(|(peer, _)| *peer).chain([group.peer()]).collect();
         let has_zones = !state.setting.in_two_zones || holders.iter().any(|peer| state.remote.contains(peer));
-        if entry.term != group.term() || entry.has_settings || !has_zones || !group.configuration().is_quorum(&holders) {
+        if entry.term != group.term() || entry.must_commit || !has_zones || !group.configuration().is_quorum(&holders) {
             break;
         }
         state.acknowledged = *index;

@@ -2,6 +2,8 @@
 
 use super::{
     access_times::Uses,
+    admission::{Refusals, begins_write},
+    holds::{self, parking},
     marks::Verdict,
     prefetch::Purpose,
     queue::{Pending, Queued, size},
@@ -29,6 +31,7 @@ use strata_engine::tablet::Tablet;
 use strata_kv::{
     Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View,
     command::Run,
+    connection::cross_shard::{self, StepKind},
     format::entry::Entry,
     protocol::{publication::Publication, reply_codec},
 };
@@ -40,10 +43,12 @@ pub(crate) struct RoundResult<T> {
     replies: Vec<(T, Reply)>,
     /// Replies of commands that changed nothing.
     idle: Vec<(T, Reply, u64)>,
+    /// Replies to steps of transactions across shards. They wait like those of idle commands, and name the round's last HLC.
+    answers: Vec<(T, Reply, u64)>,
     /// The marks of its tagged writes. Those of idle ones are no reason for an entry.
     marks: Vec<Effect>,
-    /// See [`Pending::has_settings`].
-    has_settings: bool,
+    /// See [`Pending::must_commit`].
+    must_commit: bool,
     /// What to tell of keys once the entry is applied.
     told: Vec<Publication>,
     /// About as many as the entry will have.
@@ -57,8 +62,9 @@ impl<T> RoundResult<T> {
             effects: Vec::new(),
             replies: Vec::new(),
             idle: Vec::new(),
+            answers: Vec::new(),
             marks: Vec::new(),
-            has_settings: false,
+            must_commit: false,
             told: Vec::new(),
             bytes: 0,
             deadline_ms: u64::MAX,
@@ -69,7 +75,7 @@ impl<T> RoundResult<T> {
     fn add(&mut self, hlc: Hlc, effects: Vec<Effect>, queued: Queued<T>, reply: Reply) {
         self.add_effects(hlc, effects);
         self.deadline_ms = self.deadline_ms.min(queued.deadline_ms);
-        self.has_settings |= queued.command.call.spec.name == "shared|change";
+        self.must_commit |= queued.command.call.spec.name == "shared|change";
         self.replies.push((queued.command.token, reply));
     }
 
@@ -110,11 +116,13 @@ impl<T> Replica<T> {
         if self.writes.must_drain && self.writes.pending.is_empty() {
             self.writes.overlay.clear();
             self.writes.must_drain = false;
+            holds::load(self, cx);
         }
         if self.writes.pending.is_empty() {
             self.writes.marks.settle(Hlc::MAX);
         }
         self.ring_alarms(cx.env.now_ms);
+        parking::wake(self);
         if self.writes.queue.is_empty() {
             return self.writes.prefetches.release(Purpose::Commands);
         }
@@ -125,6 +133,7 @@ impl<T> Replica<T> {
         let round = self.writes.overlay.begin_round();
         let Some(result) = self.evaluate_round(cx, bounds) else { return };
         self.end_round(cx, round, result);
+        parking::wake(self);
         if self.writes.queue.is_empty() {
             self.writes.prefetches.release(Purpose::Commands);
         } else {
@@ -133,7 +142,12 @@ impl<T> Replica<T> {
     }
 
     /// Proposes what was evaluated; replies to what changed nothing wait for a read barrier.
-    pub(super) fn end_round(&mut self, cx: &mut LoopContext<'_, T>, round: u64, result: RoundResult<T>) {
+    pub(super) fn end_round(&mut self, cx: &mut LoopContext<'_, T>, round: u64, mut result: RoundResult<T>) {
+        result.must_commit |= !result.answers.is_empty();
+        let last = if planted(Mistake::StepUnstamped) { Hlc::ZERO } else { self.writes.hlc };
+        result
+            .idle
+            .extend(result.answers.drain(..).map(|(token, reply, deadline_ms)| (token, cross_shard::stamped(reply, last), deadline_ms)));
         if result.needs_entry() {
             return self.propose_round(cx, round, result);
         }
@@ -165,7 +179,8 @@ impl<T> Replica<T> {
             || self.split.is_paused()
             || self.writes.stream.holds_steps
             || (self.writes.offloaded.is_some() && !planted(Mistake::AsideOvertaken))
-            || self.writes.must_drain;
+            || self.writes.must_drain
+            || !self.writes.holds.is_loaded();
         self.is_serving() && cx.node.knows_time() && !is_held && !self.is_closed()
     }
 
@@ -179,8 +194,7 @@ impl<T> Replica<T> {
 
     fn evaluate_round(&mut self, cx: &mut LoopContext<'_, T>, bounds: RoundBounds) -> Option<RoundResult<T>> {
         let tablet = self.tablet.clone()?;
-        let (now_ms, refusals) = (cx.env.now_ms, cx.refusals());
-        let mut result = RoundResult::new();
+        let (refusals, mut result) = (cx.refusals(), RoundResult::new());
         let mut slice = TimeSlice::new(cx.env.settings.script_clock, cx.shared.preempted.len());
         while result.bytes < bounds.entry_bytes
             && !cx.preempt_if_late(self.shard, &mut slice)
@@ -188,66 +202,86 @@ impl<T> Replica<T> {
         {
             (cx.env.on_stage)(&mut queued.command.token, "evaluate");
             self.writes.queue_bytes -= size(&queued);
-
-            let shares_hlc = planted(Mistake::OneHlcForRound) && result.needs_entry();
-            let hlc = if shares_hlc { self.writes.hlc } else { self.writes.hlc.next(now_ms) };
-            let refusal = refusals.of(queued.command.call.spec);
-            match self.screen(&queued, hlc, refusal.is_some()) {
-                Verdict::Evaluate => {}
-                Verdict::Wait => {
-                    self.writes.push_front(queued);
-                    self.writes.must_drain = true;
-                    break;
-                }
-                Verdict::Replay(reply) => {
-                    self.replay(cx, &mut result, (hlc, queued, reply));
-                    continue;
-                }
-                Verdict::Refuse(NotDone::Frozen) if cx.thaws_ahead_for(&queued.command, refusal.is_some()) => {
-                    let ControlFlow::Continue(()) = self.refuse_and_thaw_ahead(cx, &*tablet, queued, hlc) else { break };
-                    continue;
-                }
-                Verdict::Refuse(why) => {
-                    self.pass_on(queued.woken());
-                    cx.env.refuse(queued.command.token, why);
-                    continue;
-                }
+            if let Some(queued) = parking::admit(self, cx, queued)
+                && self.evaluate_next(cx, &*tablet, &refusals, &mut result, queued).is_break()
+            {
+                break;
             }
-            if let Some(error) = refusal.clone().filter(|_| !planted(Mistake::RefusedAndDone)) {
-                cx.env.done(queued.command.token, Outcome::Reply(Reply::Error(error)));
-                continue;
-            }
-            let mut facts = cx.facts_on_loop(self, queued.random);
-            facts.shortage = refusals.shortage;
-            Uses::tell(self.uses.as_ref(), hlc, &mut facts);
-            let (reply, evaluation) = match self.evaluate_in_memory(cx, &*tablet, &queued, (hlc, facts)) {
-                Ok(evaluated) => evaluated,
-                Err(error @ (ReadError::Cold | ReadError::Long)) => {
-                    let is_long = error == ReadError::Long || (queued.misses >= limits::PREFETCH_ATTEMPTS_MAX && cx.may_keep_moment());
-                    match self.postpone(cx, queued, (hlc, cx.facts_offloaded(facts)), is_long) {
-                        ControlFlow::Continue(()) => continue,
-                        ControlFlow::Break(()) => break,
-                    }
-                }
-                Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => {
-                    self.refuse_until_fetched(cx, queued, error);
-                    continue;
-                }
-                Err(error) => {
-                    self.pass_on(queued.woken());
-                    damage::on_failed_read(self, cx, queued.command, &error.to_string());
-                    continue;
-                }
-            };
-            let reply = refusal.map_or(reply, Reply::Error);
-            self.conclude(cx, &mut result, (hlc, queued, reply), evaluation);
+            parking::wake(self);
         }
         Some(result)
     }
 
+    /// Evaluates one command. Breaks if the round ends with it.
+    fn evaluate_next(
+        &mut self,
+        cx: &mut LoopContext<'_, T>,
+        tablet: &dyn Tablet,
+        refusals: &Refusals,
+        result: &mut RoundResult<T>,
+        queued: Queued<T>,
+    ) -> ControlFlow<()> {
+        holds::follow_hlc(self, &queued.command.call, cx.env.now_ms);
+        let shares_hlc = planted(Mistake::OneHlcForRound) && result.needs_entry();
+        let hlc = if shares_hlc { self.writes.hlc } else { self.writes.hlc.next(cx.env.now_ms) };
+        let refusal = refusals.of(queued.command.call.spec);
+        match (self.screen(&queued, hlc, refusal.is_some()), &refusal) {
+            (Verdict::Evaluate, Some(error)) if !planted(Mistake::RefusedAndDone) => {
+                cx.env.done(queued.command.token, Outcome::Reply(Reply::Error(error.clone())));
+            }
+            (Verdict::Evaluate, _) => {
+                let mut facts = cx.facts_on_loop(self, queued.random);
+                facts.shortage = refusals.shortage;
+                Uses::tell(self.uses.as_ref(), hlc, &mut facts);
+                match self.evaluate_in_memory(cx, tablet, &queued, (hlc, facts)) {
+                    Ok((reply, evaluation)) => self.conclude(cx, result, (hlc, queued, refusal.map_or(reply, Reply::Error)), evaluation),
+                    Err(error) => return self.on_unevaluated(cx, queued, (hlc, facts), error),
+                }
+            }
+            (Verdict::Wait, _) => {
+                self.writes.push_front(queued);
+                self.writes.must_drain = true;
+                return ControlFlow::Break(());
+            }
+            (Verdict::Replay(reply), _) => self.replay(cx, result, (hlc, queued, reply)),
+            (Verdict::Refuse(NotDone::Frozen), _) if cx.thaws_ahead_for(&queued.command, refusal.is_some()) => {
+                return self.refuse_and_thaw_ahead(cx, tablet, queued, hlc);
+            }
+            (Verdict::Refuse(why), _) => {
+                self.pass_on(queued.woken());
+                cx.env.refuse(queued.command.token, why);
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// A command could not be evaluated here and now. Breaks if the round ends with it.
+    fn on_unevaluated(
+        &mut self,
+        cx: &mut LoopContext<'_, T>,
+        queued: Queued<T>,
+        (hlc, facts): (Hlc, Facts),
+        error: ReadError,
+    ) -> ControlFlow<()> {
+        match error {
+            ReadError::Cold | ReadError::Long => {
+                let is_long = error == ReadError::Long || (queued.misses >= limits::PREFETCH_ATTEMPTS_MAX && cx.may_keep_moment());
+                return self.postpone(cx, queued, (hlc, cx.facts_offloaded(facts)), is_long);
+            }
+            ReadError::Frozen(_) | ReadError::Absent => self.refuse_until_fetched(cx, queued, error),
+            ReadError::Held(key) => parking::park(self, cx, queued, key),
+            ReadError::OtherSlots => self.refuse_for_other_slots(cx, queued),
+            ReadError::Storage(_) | ReadError::Corrupt { .. } => {
+                self.pass_on(queued.woken());
+                damage::on_failed_read(self, cx, queued.command, &error.to_string());
+            }
+        }
+        ControlFlow::Continue(())
+    }
+
     /// Whether the next command is evaluated at all. `is_refused` says that the node admits no such write now.
     fn screen(&self, Queued { command, .. }: &Queued<T>, hlc: Hlc, is_refused: bool) -> Verdict {
-        if self.writes.durability.refuses_writes() && command.call.spec.is_write() {
+        if self.writes.durability.refuses_writes() && begins_write(command.call.spec) {
             // It is tried again, so no read of its pipeline may pass it.
             command.room.halt();
             return Verdict::Refuse(NotDone::OneZone);
@@ -271,6 +305,8 @@ impl<T> Replica<T> {
     /// Repeats the reply to a write that is applied.
     fn replay(&mut self, cx: &mut LoopContext<'_, T>, result: &mut RoundResult<T>, (hlc, queued, reply): (Hlc, Queued<T>, Reply)) {
         self.pass_on(queued.woken());
+        let is_step = matches!(queued.command.call.spec.run, Run::Step(_));
+        let reply = if is_step { cross_shard::stamped(reply, self.writes.hlc) } else { reply };
         if self.writes.durability.needs_entry() {
             self.writes.hlc = hlc;
             result.add(hlc, Vec::new(), queued, reply);
@@ -300,7 +336,7 @@ impl<T> Replica<T> {
         let reader = self.writes.prefetches.reader(Purpose::Commands, tablet);
         let budget = ReadBudget::new(&reader, records_max);
         let meter = Meter::new(&budget, &queued.command.room, if call.spec.is_write() { Metering::Write } else { Metering::Read });
-        let mut view = View::with_facts(&meter, &mut self.writes.overlay, hlc, facts);
+        let mut view = View::with_facts(&meter, &mut self.writes.overlay, hlc, facts).with_holds(self.writes.holds.table());
         let reply = match meter.evaluate(call, &mut view) {
             Ok(reply) => reply,
             Err(Failure::Reply(error))
@@ -348,7 +384,9 @@ impl<T> Replica<T> {
             return self.pass_on(woken.filter(|_| matches!(reply, Reply::Error(_))));
         }
         queued.command.room.take(&reply);
-        if is_idle {
+        if cross_shard::pops::is_await(&queued.command.call) {
+            self.keep_turn(cx, woken.take());
+        } else if is_idle {
             self.pass_on(woken.take());
         }
         if is_idle && !evaluation.told.is_empty() {
@@ -361,6 +399,10 @@ impl<T> Replica<T> {
             result.marks.push(mark);
             self.writes.marks.propose(tag.id, hlc);
         }
+        if let Run::Step(kind) = queued.command.call.spec.run {
+            evaluation.needs_tick |= is_retry || (self.writes.durability.needs_entry() && kind.promises_write());
+            return self.conclude_step(cx, result, kind, (hlc, queued, reply), evaluation);
+        }
         let needs_entry =
             evaluation.needs_tick || is_retry || (self.writes.durability.needs_entry() && queued.command.call.spec.is_write());
         if is_idle && !needs_entry {
@@ -370,6 +412,34 @@ impl<T> Replica<T> {
         result.told.extend(evaluation.told);
         self.wake(&queued.command.call, &evaluation.effects, woken);
         result.add(hlc, evaluation.effects, queued, reply);
+    }
+
+    /// The end of [`Replica::conclude`] for a step of a transaction across shards.
+    fn conclude_step(
+        &mut self,
+        cx: &mut LoopContext<'_, T>,
+        result: &mut RoundResult<T>,
+        kind: StepKind,
+        (hlc, Queued { command, deadline_ms, .. }, reply): (Hlc, Queued<T>, Reply),
+        Evaluation { effects, told, needs_tick, holds: change, hlc: last_hlc, .. }: Evaluation,
+    ) {
+        // A hold takes ids for its payloads, though it has no effects yet.
+        self.writes.raise_hlc(last_hlc.max(hlc));
+        change.into_iter().for_each(|change| holds::apply(self, *change, &effects, cx.env.now.monotonic_ms));
+        let needs_entry = needs_tick || !effects.is_empty();
+        if needs_entry {
+            self.wake(&command.call, &effects, None);
+            result.add_effects(hlc, effects);
+            result.told.extend(told);
+            result.deadline_ms = result.deadline_ms.min(deadline_ms);
+        }
+        let is_unproven = (kind == StepKind::Inquire && planted(Mistake::InquiryUnproven))
+            || (kind == StepKind::Prepare && planted(Mistake::PrepareUncommitted));
+        if (needs_entry || cross_shard::needs_quorum(&reply)) && !is_unproven {
+            result.answers.push((command.token, reply, deadline_ms));
+        } else {
+            cx.env.done(command.token, Outcome::Reply(reply));
+        }
     }
 
     /// A command needs more than memory holds, or than the host may look at; whether the round goes on without it.
@@ -396,8 +466,10 @@ impl<T> Replica<T> {
             return ControlFlow::Break(());
         }
         if is_long && self.writes.overlay.is_empty() {
-            self.pass_on(queued.woken());
-            self.read_this_moment(cx, queued, facts);
+            if let Some(queued) = parking::admit_long_read(self, cx, queued) {
+                self.pass_on(queued.woken());
+                self.read_this_moment(cx, queued, facts);
+            }
             return ControlFlow::Continue(());
         }
         self.writes.push_front(Queued { misses: queued.misses.saturating_add(u8::from(!is_long)), ..queued });
@@ -438,7 +510,7 @@ impl<T> Replica<T> {
                     round,
                     replies,
                     told,
-                    has_settings: result.has_settings,
+                    must_commit: result.must_commit,
                     proposed_ms: cx.env.now.monotonic_ms,
                     deadline_ms: result.deadline_ms,
                 };
@@ -451,6 +523,7 @@ impl<T> Replica<T> {
                 // Nothing was appended. The overlay shows effects that will never be: evaluate no more until it can be cleared.
                 self.writes.must_drain = true;
                 self.writes.expiry.rewind();
+                self.writes.holds.unload();
                 cx.refuse_round(result);
             }
         }

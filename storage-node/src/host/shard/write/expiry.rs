@@ -13,7 +13,10 @@ use crate::{
 };
 use bytes::Bytes;
 use strata_engine::tablet::{TabletChange, TabletFamily};
-use strata_kv::upkeep::expiry::{Work, cost_of_entry};
+use strata_kv::{
+    Effect, Family,
+    upkeep::expiry::{Work, cost_of_entry},
+};
 
 /// The progress of expiry in a shard that this node leads.
 #[derive(Debug, Default)]
@@ -22,6 +25,8 @@ pub(crate) struct Expiry {
     cursor: Bytes,
     /// Takes the place of the cursor while a split is unpublished. The entries of the child's keys stay behind it.
     split_cursor: Bytes,
+    /// The first entry before the cursor that was passed over, since a transaction held its key.
+    first_held: Option<Bytes>,
     /// Whether something may be due.
     is_active: bool,
     /// When to look again while nothing is due.
@@ -38,6 +43,16 @@ impl Expiry {
     /// Starts from the beginning of the index again, because proposed steps may be lost.
     pub(super) fn rewind(&mut self) {
         (self.cursor, self.split_cursor, self.last_index) = (Bytes::new(), Bytes::new(), 0);
+    }
+
+    /// A transaction has released its keys with these effects. They were evaluated earlier, so their entries may lie before the cursor.
+    pub(super) fn note_release(&mut self, effects: &[Effect]) {
+        let added = |effect: &Effect| if let Effect::Put { family: Family::Due, key, .. } = effect { Some(key.clone()) } else { None };
+        if let Some(first) = effects.iter().filter_map(added).chain(self.first_held.take()).min() {
+            for cursor in [&mut self.cursor, &mut self.split_cursor].into_iter().filter(|cursor| **cursor > first) {
+                *cursor = Bytes::copy_from_slice(&first);
+            }
+        }
     }
 
     /// Follows a batch that is written to the tablet.
@@ -101,6 +116,7 @@ impl<T> Replica<T> {
                 self.writes.expiry.charge(records);
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
                 self.writes.expiry.last_index = self.writes.last_place.map_or(0, |place| place.index);
+                self.writes.expiry.first_held = self.writes.expiry.first_held.take().into_iter().chain(step.first_held).min();
                 if keeps_foreign {
                     self.writes.expiry.split_cursor = step.resume_at;
                 } else {

@@ -44,6 +44,8 @@ pub(crate) enum Maintenance {
     Trim(ForeignKeys),
     /// Take the role that the catalog gives. A new stream begins `lead_ms` ahead of the clock.
     Stream { wanted: role::Wanted, lead_ms: u64 },
+    /// Read the intents and commit rows. Changes nothing.
+    LoadHolds,
 }
 
 /// What a step came to.
@@ -53,6 +55,8 @@ pub(crate) enum Kept {
     /// So many values, or runs of slabs.
     Frozen(usize),
     Stream(Box<change_stream::State>),
+    /// The step must wait until the shard has no holds.
+    Held,
     Done,
 }
 
@@ -68,6 +72,7 @@ impl Maintenance {
             Maintenance::NoteUses(_) => Purpose::NoteUses,
             Maintenance::Trim(_) => Purpose::Trim,
             Maintenance::Stream { .. } => Purpose::Stream,
+            Maintenance::LoadHolds => Purpose::Holds,
         }
     }
 
@@ -83,6 +88,7 @@ impl Maintenance {
             Maintenance::Detach(unneeded) => tiering::detach(view, unneeded).map(|()| Kept::Done),
             Maintenance::Trim(foreign) => trim::remove(view, foreign).map(|()| Kept::Done),
             Maintenance::Stream { wanted, .. } => role::settle(view, wanted).map(|state| Kept::Stream(state.into())),
+            Maintenance::LoadHolds => Ok(view.load_holds().map(|_| Kept::Done)?),
             Maintenance::Forget(removed) => tiering::forget(view, removed).map(|()| Kept::Done),
             Maintenance::Thaw(value) => tiering::thaw(view, &value.0, &value.1).map(|_| Kept::Done),
             Maintenance::NoteUses(meta_keys) => tiering::note_uses(view, meta_keys).map(|()| Kept::Done),
@@ -105,7 +111,7 @@ impl<T> Replica<T> {
         if purpose == Purpose::NoteUses && memory::is_backlogged(self, &cx.env.settings) {
             return None;
         }
-        let has_just_failed = purpose == Purpose::Stream && self.writes.stream_failed_tick == Some(cx.env.tick);
+        let has_just_failed = purpose == Purpose::Stream && self.writes.unreadable_tick == Some(cx.env.tick);
         if has_just_failed || !self.may_step(cx) || !cx.may_maintain(purpose) || self.writes.prefetches.is_running(purpose) {
             return None;
         }
@@ -114,7 +120,7 @@ impl<T> Replica<T> {
         let hlc = self.writes.hlc.next(cx.env.now_ms + lead_ms);
         let round = self.writes.overlay.begin_round();
         let facts = Facts { notifications: cx.shared.notifications, is_nearly_full: cx.node.is_nearly_full(), ..cx.facts(self, 0) };
-        let mut view = View::with_facts(&reader, &mut self.writes.overlay, hlc, facts);
+        let mut view = View::with_facts(&reader, &mut self.writes.overlay, hlc, facts).with_holds(self.writes.holds.table());
         let kept = step.evaluate(&mut view).inspect_err(|_| view.undo());
         let evaluation = view.finish();
         drop(reader);
@@ -129,19 +135,16 @@ impl<T> Replica<T> {
                 return None;
             }
             Err(Failure::Read(ReadError::Absent)) => return None,
+            Err(Failure::Read(ReadError::Held(_))) => return (purpose == Purpose::Stream).then_some(Kept::Held),
             // It is more than one entry may have, and will be: nobody tries again.
             Err(Failure::Reply(_)) => return Some(Kept::Done),
             Err(Failure::Read(error)) => {
                 damage::note(self, cx, error.to_string());
                 if purpose == Purpose::Stream {
-                    self.writes.stream_failed_tick = Some(cx.env.tick);
+                    self.writes.unreadable_tick = Some(cx.env.tick);
                 }
                 if matches!(step, Maintenance::Stream { wanted, .. } if wanted.role.is_some()) {
-                    // The queue waits for this step.
-                    self.writes.queue_bytes = 0;
-                    for queued in std::mem::take(&mut self.writes.queue) {
-                        damage::fail(self, cx, queued.command, &error.to_string());
-                    }
+                    self.fail_queued(cx, &error.to_string());
                 }
                 return None;
             }

@@ -8,11 +8,13 @@
 //! Nothing else of the shard is evaluated meanwhile, and no promise is made about its clock. So what comes back is what the host itself would have found. If the leader has
 //! changed since, or the time is over, it is dropped: it had no effect.
 
+pub(super) mod staging;
+
 use super::{
     blocking::{WaitingPlace, lines::Position},
     evaluate::RoundResult,
+    holds::parking,
     queue::Queued,
-    staging::Staged,
 };
 use crate::{
     host::{
@@ -28,10 +30,15 @@ use crate::{
     },
     limits,
 };
+use staging::Staged;
 use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::Access;
-use strata_kv::{Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View, command::Call, view::staging};
+use strata_kv::{
+    Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View,
+    command::Call,
+    view::{holds::Holds, staging::split},
+};
 
 /// What the queue of a shard waits for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,14 +105,14 @@ pub(crate) struct Found {
 pub(crate) fn evaluate(
     reader: &dyn Read,
     room: &ReplyRoom,
-    pool: Arc<WritePool>,
+    (pool, holds): (Arc<WritePool>, &Holds),
     call: &Call,
     (hlc, facts): (Hlc, Facts),
 ) -> Result<Found, ReadError> {
     let mut empty = Overlay::default();
     let memory = RefCell::new(WriteMemory::new(pool, call.arguments.iter().map(|argument| argument.len()).sum()));
     let meter = Meter::new(reader, room, Metering::Write).with_effects(&memory);
-    let mut view = View::with_facts(&meter, &mut empty, hlc, facts);
+    let mut view = View::with_facts(&meter, &mut empty, hlc, facts).with_holds(holds);
     let reply = match meter.evaluate(call, &mut view) {
         Ok(reply) => reply,
         Err(Failure::Reply(error)) => Reply::Error(error),
@@ -116,7 +123,7 @@ pub(crate) fn evaluate(
     let mut memory = memory.into_inner();
     // The split makes a second list of the effects.
     memory.shrink_to(evaluation.effects.iter().map(|effect| 2 * size_of_val(effect) + effect.size()).sum());
-    Ok(match staging::split(&mut evaluation.effects, hlc, entry_bytes_max) {
+    Ok(match split(&mut evaluation.effects, hlc, entry_bytes_max) {
         Ok(parts) => Found { reply, evaluation, parts, memory },
         Err(error) => Found { reply: Reply::Error(error), evaluation: Evaluation::default(), parts: VecDeque::new(), memory },
     })
@@ -147,6 +154,8 @@ impl<T> ShardTurn<'_, T> {
                     (Some(offloaded), Some(Box::new(Staged { queued, parts, reply, evaluation, _memory: memory })));
             }
             Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => replica.refuse_until_fetched(&mut self.cx, queued, error),
+            Err(ReadError::Held(key)) => parking::park(replica, &mut self.cx, queued, key),
+            Err(ReadError::OtherSlots) => replica.refuse_for_other_slots(&mut self.cx, queued),
             Err(ReadError::Cold | ReadError::Long) => {
                 let why = queued.command.room.why_stopped();
                 replica.refuse_for_now(&mut self.cx, queued, why);
@@ -162,7 +171,7 @@ impl<T> Replica<T> {
     pub(super) fn offload(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts)) {
         let Some(tablet) = self.tablet.clone() else { return cx.env.refuse(queued.command.token, NotDone::Stopped) };
         let Ok(moment) = tablet.clone().moment(Access::Random) else { return cx.env.refuse(queued.command.token, NotDone::Busy) };
-        let moment = Some(KeptMoment::new(moment, &cx.node.common));
+        let moment = Some(KeptMoment::new(moment, &cx.node.common, self.writes.holds.table()));
         let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
         let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
         self.writes.offloaded = Some(Offloaded {
@@ -181,6 +190,7 @@ impl<T> Replica<T> {
             length: Length::Short,
             moment,
             uses: None,
+            stripes: None,
             was_split: self.reads.was_split(),
         };
         cx.env.effects.push(Effect::Read(Box::new(DiskRead::of_moment(grant, queued))));

@@ -45,6 +45,7 @@ pub(crate) enum Purpose {
     NoteUses,
     Trim,
     Stream,
+    Holds,
 }
 
 /// The prefetches of a leader, at most one for each purpose.
@@ -242,7 +243,8 @@ impl<T> LoopContext<'_, T> {
         let facts = if purpose == Purpose::Commands { self.facts_on_loop(replica, 0) } else { self.facts(replica, 0) };
         let bytes_max = self.prefetch_bytes() / jobs.len();
         for reads in jobs {
-            let job = PrefetchJob { address: address.clone(), tablet: tablet.clone(), hlc, facts, reads, bytes_max };
+            let holds = replica.writes.holds.table().clone();
+            let job = PrefetchJob { address: address.clone(), tablet: tablet.clone(), holds, hlc, facts, reads, bytes_max };
             self.env.effects.push(Effect::Prefetch(Box::new(job)));
         }
     }

@@ -3,18 +3,24 @@
 use super::{
     blocking::{WaitingPlace, lines::Position},
     durability,
+    holds::parking,
 };
 use crate::{
     descriptor::Applied,
     host::{
         Command, NotDone, Outcome,
-        shard::{context::LoopContext, replica::Replica},
+        shard::{context::LoopContext, lifecycle::damage, replica::Replica},
     },
     limits,
 };
 use bytes::Bytes;
 use strata_base::planted::{Mistake, planted};
-use strata_kv::{Reply, Round, protocol::publication::Publication};
+use strata_kv::{
+    Reply, Round,
+    command::{Call, Run},
+    connection::cross_shard,
+    protocol::publication::Publication,
+};
 
 /// A command that waits for evaluation.
 pub(crate) struct Queued<T> {
@@ -30,11 +36,13 @@ pub(crate) struct Queued<T> {
     pub(crate) random: u64,
     /// How often it has lacked a record since it was last evaluated.
     pub(super) misses: u8,
+    /// Its place among those that wait for held keys, if it has waited.
+    pub(super) parked_place: Option<cross_shard::Place>,
 }
 
 impl<T> Queued<T> {
     pub(crate) fn new(command: Command<T>, deadline_ms: u64, random: u64) -> Queued<T> {
-        Queued { command, deadline_ms, waiting_place: None, waiting_until_ms: None, woken_by: None, random, misses: 0 }
+        Queued { command, deadline_ms, waiting_place: None, waiting_until_ms: None, woken_by: None, random, misses: 0, parked_place: None }
     }
 
     pub(super) fn woken(&self) -> Option<Position> {
@@ -50,8 +58,8 @@ pub(crate) struct Pending<T> {
     pub(crate) told: Vec<Publication>,
     /// When the entry was proposed, in monotonic milliseconds.
     pub(super) proposed_ms: u64,
-    /// Whether it changes users or settings. These are of all tables, so it is never acknowledged before its commit.
-    pub(super) has_settings: bool,
+    /// Whether it is never acknowledged before its commit: it changes users or settings, which are of all tables, or other shards act on it.
+    pub(super) must_commit: bool,
     pub(crate) deadline_ms: u64,
 }
 
@@ -61,10 +69,12 @@ pub(super) fn size<T>(queued: &Queued<T>) -> usize {
 }
 
 impl<T> Replica<T> {
-    /// Whether it may take another command.
-    pub(crate) fn has_room(&self) -> bool {
-        self.writes.queue_bytes <= limits::QUEUE_BYTES_MAX
-            && self.writes.queue.len() + self.reads.count_waiting() < limits::QUEUE_COMMANDS_MAX
+    /// Whether it may take another command. It takes any step that leads to the release of keys, since the others may wait for that.
+    pub(crate) fn has_room_for(&self, call: &Call) -> bool {
+        let (parked, parked_bytes) = self.writes.holds.parked();
+        let has_room = self.writes.queue_bytes + parked_bytes <= limits::QUEUE_BYTES_MAX
+            && self.writes.queue.len() + parked + self.reads.count_waiting() < limits::QUEUE_COMMANDS_MAX;
+        has_room || matches!(call.spec.run, Run::Step(kind) if !kind.is_hold())
     }
 
     /// The entries with these indexes and terms are applied.
@@ -122,9 +132,24 @@ impl<T> Replica<T> {
         self.abandon_staged(cx, why);
         self.refuse_questions(cx, why);
         self.writes.queue_bytes = 0;
-        for queued in std::mem::take(&mut self.writes.queue).into_iter().chain(self.writes.waiting.take_all()) {
+        let parked = parking::take_all(self);
+        for queued in parked.into_iter().chain(std::mem::take(&mut self.writes.queue)).chain(self.writes.waiting.take_all()) {
             cx.env.refuse(queued.command.token, why);
         }
+    }
+
+    /// The queue waits for a row that cannot be read.
+    pub(super) fn fail_queued(&mut self, cx: &mut LoopContext<'_, T>, reason: &str) {
+        self.writes.queue_bytes = 0;
+        for queued in std::mem::take(&mut self.writes.queue) {
+            damage::fail(self, cx, queued.command, reason);
+        }
+    }
+
+    /// A script must run across shards. The rest of its pipeline must not pass it.
+    pub(super) fn refuse_for_other_slots(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>) {
+        queued.command.room.halt();
+        cx.env.refuse(queued.command.token, NotDone::OtherSlots);
     }
 
     /// Ends what waited too long. What may have been appended has an unknown outcome.
@@ -174,7 +199,7 @@ mod tests {
             replies: Vec::new(),
             told: Vec::new(),
             proposed_ms: 0,
-            has_settings: false,
+            must_commit: false,
             deadline_ms: 0,
         };
         replica.writes.pending = [(6, 4), (8, 4), (9, 5), (10, 4)].map(|(index, term)| (index, pending(term))).into();

@@ -4,6 +4,7 @@
 //! key before it is a standby.
 
 use super::{
+    holds,
     maintenance::{Kept, Maintenance},
     prefetch::Purpose,
 };
@@ -15,7 +16,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use strata_archive::limits::{CLOCK_ERROR_MS, STREAM_HEARTBEAT_MS};
+use strata_archive::limits::{CLOCK_ERROR_MS, COMMON_END_HEARTBEAT_MS, STREAM_HEARTBEAT_MS};
 use strata_base::{
     Hlc, StreamRole,
     planted::{Mistake, planted},
@@ -115,45 +116,65 @@ pub(in crate::host::shard) fn watch<T>(replica: &mut Replica<T>, cx: &mut LoopCo
     let role = catalog.role_of(table).filter(|_| !is_early);
     let wanted = Wanted { stream: cx.stream_of(table), catalog_version: catalog.version, role, cut: None };
     let is_met = |stream: &Stream| stream.state.is_some_and(|state| wanted.is_met_by(&state));
+    let mut is_draining = false;
     if replica.applied.index >= replica.writes.stream.valid_from && !is_met(&replica.writes.stream) {
-        settle(replica, cx, wanted, loaded.is_some());
+        is_draining = settle(replica, cx, wanted, loaded.is_some());
     }
     let stream = &mut replica.writes.stream;
     stream.is_settled = replica.applied.index >= stream.valid_from && is_met(stream);
     // A node that may not propose the role refuses all writes, and must go on saying why.
-    stream.holds_steps = !stream.is_settled && role.is_some() && cx.may_maintain(Purpose::Stream);
+    stream.holds_steps = !stream.is_settled && !is_draining && role.is_some() && cx.may_maintain(Purpose::Stream);
 }
 
-fn settle<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, mut wanted: Wanted, is_loaded: bool) {
+/// Returns whether transactions across shards must end first. The shard goes on in its old role until then.
+fn settle<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, mut wanted: Wanted, is_loaded: bool) -> bool {
     let is_archive_opening = !cx.node.identity.archive.is_null() && cx.archive.first.is_none() && cx.env.settings.tier.is_some();
     if is_archive_opening && wanted.role == Some(StreamRole::Standby) {
-        return;
+        return false;
     }
     wanted.cut = cx.archive.first.as_ref().and_then(|first| first.shard(replica.shard)?.origin).map(|origin| origin.cut.hlc);
     (replica.writes.stream.is_settled, replica.writes.stream.holds_steps) = (false, false);
     let lead_ms = if is_loaded && wanted.role.is_some() { CLOCK_ERROR_MS } else { 0 };
-    if let Some(Kept::Stream(state)) = replica.run_maintenance(cx, &Maintenance::Stream { wanted, lead_ms }) {
-        (replica.writes.stream.state, replica.writes.stream.valid_from) = (Some(*state), replica.writes.last_proposed());
-        // A standby has passed over the keys that were due.
-        replica.writes.expiry.rewind();
-        cx.touch(replica.shard);
+    match replica.run_maintenance(cx, &Maintenance::Stream { wanted, lead_ms }) {
+        Some(Kept::Stream(state)) => {
+            (replica.writes.stream.state, replica.writes.stream.valid_from) = (Some(*state), replica.writes.last_proposed());
+            // A standby has passed over the keys that were due.
+            replica.writes.expiry.rewind();
+            // A clone has discarded these rows.
+            if state.role == Role::Standby && replica.writes.holds.table().has_rows() {
+                replica.writes.must_drain = true;
+                replica.writes.holds.unload();
+            }
+            cx.touch(replica.shard);
+            false
+        }
+        Some(Kept::Held) => !holds::drain(replica, cx.env.tick),
+        _ => false,
     }
 }
 
 /// After the queue was evaluated: proposes a clock tick if a reader waits for one, or the shard has been silent for long.
 pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
     let (stream, last) = (&replica.writes.stream, replica.applied.hlc.max(replica.writes.proposed_hlc));
-    let is_due = last < stream.wanted || last.millis() + STREAM_HEARTBEAT_MS <= cx.env.now_ms;
+    let is_silent_for = |millis: u64| last.millis() + millis <= cx.env.now_ms;
+    let is_due = (stream.settled().is_some() && (last < stream.wanted || is_silent_for(STREAM_HEARTBEAT_MS)))
+        || (is_silent_for(COMMON_END_HEARTBEAT_MS) && needs_common_end(cx));
     let now_ms = cx.env.now.monotonic_ms;
-    if stream.settled().is_none() || !is_due || now_ms < stream.ticked_ms + limits::TICK_MILLIS || !replica.may_step(cx) {
+    if !is_due || now_ms < stream.ticked_ms + limits::TICK_MILLIS || !replica.may_step(cx) {
         return;
     }
     if !planted(Mistake::StreamAwaitsClocks) {
-        catch_up(replica, cx);
+        // `wanted` alone must not move the HLC: a client can name any time.
+        catch_up(replica, cx, stream.wanted.min(stream.reached));
     }
     if replica.propose_stamp(cx).is_some() {
         (replica.writes.stream.ticked_ms, replica.writes.stream.wanted) = (now_ms, Hlc::ZERO);
     }
+}
+
+/// Whether a restore may ask for the newest moment that all shards reach. The bucket cannot tell an idle shard from one that lags.
+fn needs_common_end<T>(cx: &LoopContext<'_, T>) -> bool {
+    !cx.node.routes.catalog().cross_shard.is_empty() && cx.archive.first.is_some()
 }
 
 /// Moves the HLC towards that of the table's other shards, which may be hours ahead of the clock.
@@ -166,9 +187,7 @@ pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut 
 /// ```
 ///
 /// No TTL has more left than the distance from the clock to its expire time. At that pace, the way from the goal takes at least as long.
-fn catch_up<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
-    // `wanted` alone must not move the HLC: a client can name any time.
-    let goal = replica.writes.stream.wanted.min(replica.writes.stream.reached);
+pub(super) fn catch_up<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, goal: Hlc) {
     let paced_ms = replica.writes.hlc.millis() + replica.writes.stream.pace(cx.env.now.monotonic_ms);
     let lead_ms = goal.millis().saturating_sub(cx.env.now_ms);
     // Any change of the leader can move the time by the clocks' error, too.

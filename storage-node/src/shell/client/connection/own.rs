@@ -134,6 +134,7 @@ impl Connection {
                     self.writes.begin();
                 }
                 self.track(&call);
+                let call = Call { spans_shards: self.spans_shards(&self.router.routes()), ..call };
                 Some(self.route_in_table(self.session.port, call).await)
             }
         };

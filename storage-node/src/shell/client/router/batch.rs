@@ -18,7 +18,7 @@ use strata_base::{ShardId, StoreId};
 use strata_kv::{
     Reply, RequestId,
     command::{Call, Run},
-    connection::session::Port,
+    connection::{session::Port, transaction},
 };
 use tokio::{
     task::JoinSet,
@@ -37,6 +37,8 @@ pub struct Batch {
     pub room: ReplyRoom,
     /// The size of the arguments of its commands.
     pub argument_bytes: usize,
+    /// The shard of a script that may turn out to need other shards. Only commands for this shard may follow it, since only those are halted.
+    pub script_shard: Option<ShardId>,
     order: PipelineOrder,
     /// Commands that are not submitted yet, each with the node that it goes to.
     outgoing: Vec<(StoreId, Command<Token>)>,
@@ -85,6 +87,7 @@ impl Batch {
             routes,
             room,
             argument_bytes: 0,
+            script_shard: None,
             order,
             outgoing: Vec::new(),
             completions: None,
@@ -188,6 +191,9 @@ impl Router {
         let is_beside_queue = batch.order.is_beside_queue(shard, is_write);
         batch.order.begin(shard, is_write, batch.outgoing.iter_mut().map(|(_, command)| command));
         batch.argument_bytes = argument_bytes;
+        if call.spans_shards && transaction::has_script(&call) {
+            batch.script_shard = Some(shard);
+        }
         let (call, number) = (Arc::new(call), batch.outcomes.len());
         let token = Token::in_batch(batch.completions.get_or_insert_default().expect(number as u64), span);
         // Who was granted a read has it here.
@@ -293,7 +299,14 @@ impl Router {
         let mut attempts = begun.attempts;
         let why = match attempts.end(std::mem::replace(self.outcome(batch, begun).await, Outcome::Reply(Reply::Null))) {
             ControlFlow::Continue(why) => why,
-            ControlFlow::Break(outcome) => return to_reply(port, outcome),
+            ControlFlow::Break(outcome) => {
+                if outcome == Outcome::NotDone(NotDone::OtherSlots) {
+                    // Those behind it have not been tried, or have read too early.
+                    batch.is_moving = true;
+                    batch.reread.push(begun.shard());
+                }
+                return self.conclude(port, &begun.call, outcome).await;
+            }
         };
         if (batch.has_lacked_memory || matches!(why, NotDone::Memory { .. })) && self.is_evicted() {
             return to_reply(port, attempts.give_up(why));

@@ -69,6 +69,12 @@ fn overdue(port: Port, why: NotDone) -> Reply {
         (_, NotDone::OneZone) => Reply::Error(ErrorReply::fixed(
             "NOREPLICAS no replica in a second zone is up to date; the command was not executed, try again or lower durability.zones",
         )),
+        (_, NotDone::Held) => Reply::Error(ErrorReply::fixed(
+            "TRYAGAIN transactions across shards have held its keys for too long; the command was not executed, see INFO transactions",
+        )),
+        (_, NotDone::OtherSlots) => Reply::Error(ErrorReply::fixed(
+            "TRYAGAIN the script needs keys of other slots, and a later command of its pipeline has passed it; the command was not executed",
+        )),
         (_, NotDone::Memory { .. }) => Reply::Error(NO_MEMORY),
         (_, NotDone::Frozen) => Reply::Error(cold_values::UNAVAILABLE),
         (_, NotDone::Loading) => Reply::Error(ErrorReply::fixed(

@@ -40,6 +40,17 @@ impl Router {
         Router { table, ..self.clone() }
     }
 
+    /// A router for the table with an id, if the catalog has it.
+    pub(super) fn of_table_id(&self, id: TableId) -> Option<Router> {
+        let name = Bytes::from(self.routes().catalog().name_of(id)?.to_owned());
+        Some(Router { table: Binding { name, id: Some(id) }, ..self.clone() })
+    }
+
+    /// Whether the transactions of its table may span shards.
+    pub fn spans_shards(&self, routes: &RouteTable) -> bool {
+        self.table.id.is_some_and(|id| routes.catalog().spans_shards(id))
+    }
+
     /// The shards of its table; none where another table, or none, has the name by these routes.
     pub fn table<'a>(&self, routes: &'a RouteTable) -> Option<TableRoutes<'a>> {
         routes.table(&self.table.name).filter(|table| Some(table.id) == self.table.id)

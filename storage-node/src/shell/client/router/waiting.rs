@@ -6,13 +6,27 @@ use crate::{
     limits,
     shell::runtime::deadline,
 };
-use std::time::Duration;
+use bytes::Bytes;
+use futures_util::future::select_all;
+use std::{collections::BTreeMap, time::Duration};
 use strata_kv::{
     Reply,
     command::{Call, xread},
-    connection::session::Port,
+    connection::{cross_shard::pops::BlockingPop, session::Port},
+    protocol::slot,
 };
-use tokio::sync::{oneshot, watch};
+use tokio::{
+    sync::{oneshot, watch},
+    time::Instant,
+};
+
+/// The longest time for which a leader keeps a call.
+const TURN: Duration = Duration::from_millis(limits::WAITING_MILLIS_MAX);
+
+/// The patience of the next turn, for a client that waits until a moment or for ever.
+fn next_turn(until: Option<Instant>) -> Duration {
+    until.map_or(TURN, |until| until.saturating_duration_since(deadline::after(Duration::ZERO)).min(TURN))
+}
 
 /// A command whose client may go away while it waits: it is refused without effect from then on.
 pub(in crate::shell) struct Abandoned(pub(in crate::shell) ReplyRoom);
@@ -27,9 +41,15 @@ impl Router {
     /// Routes a blocking call. `now_ms` is the wall clock. Once `withdrawn` is set, it returns as soon as no leader has the call any more: with what
     /// was already taken for it, or as if its time were over.
     pub async fn route_blocking(&self, port: Port, call: Call, now_ms: u64, withdrawn: watch::Receiver<bool>) -> Reply {
-        const TURN: Duration = Duration::from_millis(limits::WAITING_MILLIS_MAX);
         let until = call.patience().filter(|patience| !patience.is_zero()).map(deadline::after);
         let mut call = Call { waits_since_ms: now_ms, ..call };
+        let router = Router { withdrawn: Some(withdrawn), ..self.clone() };
+        if call.spans_shards && call.slot().is_err() {
+            return match BlockingPop::of(&call) {
+                Ok(pop) => Box::pin(self.pop_across(&router, &pop, until)).await,
+                Err(error) => Reply::Error(error),
+            };
+        }
         // XREAD's `$` is the last entry when the client asked, not when this node asks again.
         for (position, info) in xread::unpinned(&call) {
             match xread::last_id(self.route_keyed(Port::Plain, info, command_deadline()).await) {
@@ -37,15 +57,51 @@ impl Router {
                 Err(reply) => return reply,
             }
         }
-        let router = Router { withdrawn: Some(withdrawn), ..self.clone() };
         loop {
             // The next turn may find nothing either, so it holds no memory for a reply.
             self.release_replies();
-            let left = until.map_or(TURN, |until| until.saturating_duration_since(deadline::after(Duration::ZERO)).min(TURN));
-            let reply = router.route_keyed(port, call.with_patience(left), command_deadline()).await;
+            let reply = router.route_keyed(port, call.with_patience(next_turn(until)), command_deadline()).await;
             if reply != Reply::NullArray || until.is_some_and(deadline::has_come) || router.is_withdrawn() {
                 return reply;
             }
+        }
+    }
+
+    /// Routes a blocking call whose keys lie in several slots. Only its waits, which `waiter` sends, end early when it is withdrawn.
+    async fn pop_across(&self, waiter: &Router, pop: &BlockingPop, until: Option<Instant>) -> Reply {
+        let mut keys: Vec<Bytes> = pop.keys().cloned().collect();
+        loop {
+            for call in keys.drain(..).filter_map(|key| pop.try_of(&key)).take_while(|_| !waiter.is_withdrawn()) {
+                if let Some(reply) = BlockingPop::served_by(self.route_keyed(Port::Plain, call.clone(), command_deadline()).await) {
+                    return reply;
+                }
+            }
+            self.release_replies();
+            if until.is_some_and(deadline::has_come) || waiter.is_withdrawn() {
+                return Reply::NullArray;
+            }
+            match waiter.await_any(pop, next_turn(until)).await {
+                Reply::Bulk(key) => keys.push(key),
+                Reply::NullArray => {}
+                refusal => return refusal,
+            }
+        }
+    }
+
+    /// Waits on each shard of a pop for one turn. The first reply ends all other waits.
+    async fn await_any(&self, pop: &BlockingPop, patience: Duration) -> Reply {
+        let deadline = command_deadline();
+        let grouped = self.await_table(Port::Plain, deadline, |table| {
+            let mut by_shard: BTreeMap<u16, Vec<Bytes>> = BTreeMap::new();
+            for key in pop.keys() {
+                by_shard.entry(table.by_slot(slot::slot_of(key))?.slots.first()).or_default().push(key.clone());
+            }
+            Some(by_shard)
+        });
+        let wait = |(slot, keys)| Box::pin(self.route_slot(Port::Plain, pop.wait_for(keys).with_patience(patience), slot, deadline));
+        match grouped.await {
+            Ok(by_shard) => select_all(by_shard.into_iter().map(wait)).await.0,
+            Err(refusal) => refusal,
         }
     }
 

@@ -46,6 +46,8 @@ impl Performer {
                     self.around.clients.publish(&table, publication);
                 }
             }
+            // Nobody listens before clients are served. The shard asks again.
+            Effect::Recover(recovery) => drop(self.around.clients.recoveries.send(*recovery)),
             Effect::Flush { shard, generation, applied, tablet } => send(&self.slow, Slow::Flush { shard, generation, applied, tablet })?,
             Effect::RetainTablet { shard, keep, closes } => send(&self.slow, Slow::Retain { shard, keep, closes })?,
             Effect::Make(making) => send(&self.slow, Slow::Make(making))?,

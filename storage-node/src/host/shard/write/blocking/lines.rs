@@ -41,7 +41,7 @@ impl Position {
         let (want, awaited) = match call.spec.name {
             // The second key of a move is its destination.
             "blmove" | "brpoplpush" => (Want::ListElement, 1),
-            "bzpopmin" | "bzpopmax" | "bzmpop" => (Want::SortedSetMember, count),
+            "bzpopmin" | "bzpopmax" | "bzmpop" | "await|zset" => (Want::SortedSetMember, count),
             "xread" => (Want::StreamEntry, count),
             "xreadgroup" => (Want::GroupEntry(group_of(call)), count),
             "lock" => (Want::Lock, count),

@@ -12,8 +12,9 @@ use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::{ReadSet, Recorder, Tablet};
 use strata_kv::{
     Facts, Failure, Family, Overlay, Read, ReadError, View, Visitor,
-    command::Call,
+    command::{Call, Run},
     upkeep::{expiry, tiering},
+    view::holds::Holds,
 };
 
 /// The prefetch that a job belongs to.
@@ -47,6 +48,7 @@ pub(super) enum Reads {
 pub struct PrefetchJob {
     pub(super) address: Address,
     pub(super) tablet: Arc<dyn Tablet>,
+    pub(super) holds: Arc<Holds>,
     pub(super) hlc: Hlc,
     pub(super) facts: Facts,
     pub(super) reads: Reads,
@@ -75,7 +77,7 @@ impl PrefetchJob {
         let is_wanted = || self.address.prefetch.strong_count() > 0;
         let dry_run = |step: &Maintenance| {
             let (reader, mut overlay) = (While::new(&recorder, &is_wanted), Overlay::default());
-            drop(step.evaluate(&mut View::with_facts(&reader, &mut overlay, self.hlc, self.facts)));
+            drop(step.evaluate(&mut View::with_facts(&reader, &mut overlay, self.hlc, self.facts).with_holds(&self.holds)));
         };
         match &self.reads {
             Reads::Commands { calls, head_bytes, until_ms } => {
@@ -127,7 +129,12 @@ impl PrefetchJob {
             let records_max = 1 + if call.spec.is_write() { limits::WRITE_RECORDS_AT_ONCE } else { limits::RECORDS_AT_ONCE };
             // A reply can be far larger than its records: MGET may repeat a key, and a string may be sparse.
             let budget = ReadBudget::new(reader, records_max).keeping(bytes_max.max(limits::PREFETCH_BYTES_MIN).saturating_mul(2));
-            let mut view = View::with_facts(&budget, &mut overlay, hlc, Facts { random: *random, is_prefetch: true, ..self.facts });
+            let facts = Facts { random: *random, is_prefetch: true, ..self.facts };
+            let mut view = View::with_facts(&budget, &mut overlay, hlc, facts);
+            // Only a step needs the holds. Any other command will find its keys released.
+            if matches!(call.spec.run, Run::Step(_)) {
+                view = view.with_holds(&self.holds);
+            }
             if let Err(Failure::Read(ReadError::Frozen(_))) = call.try_evaluate(&mut view) {
                 // The event loop will look for the other cold values of the call, too.
                 drop(tiering::needed_by(call, &mut view));

@@ -1,14 +1,13 @@
 //! Writes that are too large for one entry: their leader proposes the [staged](strata_kv::view::staging) entries a few at a time, and then the last one.
 //!
-//! The shard's queue waits meanwhile, as for any write that is evaluated [aside](super::offload), and reads go on. Until the last entry is proposed the
+//! The shard's queue waits meanwhile, as for any write that is evaluated [aside](super), and reads go on. Until the last entry is proposed the
 //! write has certainly no effect. If it is given up, by its deadline or with the leadership, the expiry step reclaims its rows.
 
-use super::queue::Queued;
 use crate::{
     host::{
         NotDone,
         command::WriteMemory,
-        shard::{context::LoopContext, raft::memory, replica::Replica},
+        shard::{context::LoopContext, raft::memory, replica::Replica, write::queue::Queued},
     },
     limits,
 };
@@ -61,7 +60,7 @@ impl<T> Replica<T> {
     }
 
     /// Gives up a staged write, if there is one.
-    pub(super) fn abandon_staged(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
+    pub(in crate::host::shard::write) fn abandon_staged(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
         let Some(staged) = self.writes.staged.take() else { return };
         // Expiry would not see the rows that are still on their way, and delete their guard.
         (self.writes.offloaded, self.writes.must_drain) = (None, true);
