@@ -184,6 +184,9 @@ pub const FILE_BYTES_MAX: u64 = PART_BYTES * 10_000;
 /// A shard with a change stream writes an entry at least this often, so every moment has one shortly before it.
 pub const STREAM_HEARTBEAT_MS: u64 = 60_000;
 
+/// Where transactions span shards, each shard writes an entry at least this often, so the archives of all reach a recent moment.
+pub const COMMON_END_HEARTBEAT_MS: u64 = 10_000;
+
 /// Maximum number of runs that a reader of history knows of. Beyond it, only those of the shard that it looks for are kept.
 pub const HISTORY_RUNS_MAX: usize = 100_000;
 

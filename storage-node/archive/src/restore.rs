@@ -55,6 +55,8 @@ use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId,
 pub enum Target {
     /// All that the bucket has.
     Latest,
+    /// The newest moment that the logs of all shards reach. No transaction across shards is torn there. Only a [`Planner`] can find it.
+    Consistent,
     /// Every write up to this moment, in milliseconds since the Unix epoch, and none after it.
     Time(u64),
     /// From these checkpoints, by the numbers of their documents in the chosen incarnation, and the log up to a moment.
@@ -77,7 +79,7 @@ impl Target {
     fn limit(&self, shard: ShardId) -> Option<Limit> {
         let until = |ms: u64| Hlc::from_u64(Hlc::from_millis(ms.saturating_add(1)).as_u64() - 1);
         match self {
-            Target::Named(_) => unreachable!("a name is resolved before shards are planned"),
+            Target::Named(_) | Target::Consistent => unreachable!("it is resolved before shards are planned"),
             Target::Latest => Some(Limit { until: Hlc::MAX, last: u64::MAX }),
             Target::Time(ms) | Target::Backup { until_ms: ms, .. } => Some(Limit { until: until(*ms), last: u64::MAX }),
             Target::Cuts(cuts) => cuts.get(&shard).map(|cut| Limit { until: Hlc::MAX, last: cut.index }),
@@ -87,7 +89,7 @@ impl Target {
     /// The time of the last entry that may count, in milliseconds since the Unix epoch.
     fn last_ms(&self) -> u64 {
         match self {
-            Target::Latest | Target::Named(_) => u64::MAX,
+            Target::Latest | Target::Consistent | Target::Named(_) => u64::MAX,
             Target::Time(ms) | Target::Backup { until_ms: ms, .. } => *ms,
             Target::Cuts(cuts) => cuts.values().map(|cut| cut.hlc.millis()).max().unwrap_or(0),
         }
@@ -195,6 +197,8 @@ pub struct Plan {
     pub feature_level: FeatureLevel,
     /// The archive reaches at least this far. If that is before the target, it ends here.
     pub end: Hlc,
+    /// The log of every shard reaches at least this far. A transaction across shards with a later entry may be torn. An [`Outline`] leaves it at zero.
+    pub common_end: Hlc,
 }
 
 /// How one shard is restored.
@@ -399,18 +403,22 @@ impl Subject {
 /// Plans. `heads` holds what an earlier [`Planned::Need`] asked for.
 pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) -> Result<Planned, PlanError> {
     let Subject { parent, target, tables, shards: described, feature_level, tables_changed } = Subject::of(survey, target, options)?;
-    let (mut shards, mut need, mut end) = (Vec::new(), BTreeSet::new(), tables_changed);
+    let (mut shards, mut need, mut end, mut common_end) = (Vec::new(), BTreeSet::new(), tables_changed, Hlc::MAX);
     for ShardDocument { shard, table, slots, .. } in described {
         let past = lineage::stretches(survey, &parent, shard);
         let scope = shard::Scope { survey, target: &target, options, heads, past: &past, shard };
         match scope.plan(table, slots)? {
-            Ok(shard) => shards.push(shard),
+            Ok(shard) => {
+                common_end = common_end.min(if shard.gap.is_some() { shard.cut.hlc } else { scope.end() });
+                shards.push(shard);
+            }
             Err(places) => need.extend(places),
         }
         end = end.max(scope.end());
     }
     shards.sort_by_key(|shard| shard.shard);
-    Ok(if need.is_empty() { Planned::Plan(Plan { parent, shards, tables, feature_level, end }) } else { Planned::Need(need) })
+    let plan = Plan { parent, shards, tables, feature_level, end, common_end: common_end.min(end) };
+    Ok(if need.is_empty() { Planned::Plan(plan) } else { Planned::Need(need) })
 }
 
 impl Plan {

@@ -39,6 +39,7 @@ pub struct Settings {
 
 /// What to do next.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a start takes only a few steps")]
 pub enum Step {
     /// Give this order, and wait for its answer. A refusal ends the start.
     Order(OrderKind),

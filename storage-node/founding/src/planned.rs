@@ -26,6 +26,8 @@ pub struct PlannedRestore {
     pub last_write: Hlc,
     /// The bucket reaches at least this far. If the wanted moment lies behind it, the archive ends here.
     pub end: Hlc,
+    /// See [`Plan::common_end`].
+    pub common_end: Hlc,
     /// Bytes of checkpoints, counted once.
     pub file_bytes: u64,
     /// Bytes of log to replay, counted once.
@@ -80,11 +82,18 @@ impl PlannedRestore {
             feature_level: plan.feature_level,
             last_write,
             end: plan.end.max(last_write),
+            common_end: plan.common_end,
             file_bytes,
             log_bytes,
             others,
             outline,
         }
+    }
+
+    /// From when until when a transaction across shards may be restored in part. None if all shards end at one moment.
+    pub fn torn(&self) -> Option<(Hlc, Hlc)> {
+        let may_tear = self.feature_level >= FeatureLevel::TRANSACTIONS && self.common_end < self.last_write;
+        may_tear.then_some((self.common_end, self.last_write))
     }
 
     /// The slots of a table's shards. The error is a sentence: this build does not divide a table that way.

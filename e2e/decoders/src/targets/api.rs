@@ -69,6 +69,7 @@ pub(super) fn catalog() -> Catalog {
         streams: [(String::new(), strata_base::StreamRole::Standby)].into(),
         durability: Default::default(),
         tiered_rows: Default::default(),
+        cross_shard: Default::default(),
     }
 }
 

@@ -278,7 +278,14 @@ fn plan() -> Plan {
     let place = RunPlace { at: parent(), object: LogPlace { incarnation: IncarnationId(1), life: LifeId(11), seq: 20 }, run: 0 };
     let (steps, cut) = (vec![Step { place, last_seq: 23, run, from: first, to: last }], Cut { fork_epoch, index: last, term, hlc });
     let shard = ShardPlan { shard, table: TableId::DEFAULT, slots: SlotRange::ALL, base: Some((parent(), base)), steps, cut, gap: None };
-    Plan { parent: parent(), shards: vec![shard], tables: vec![TableDocument::default()], feature_level: FeatureLevel::NEWEST, end: hlc }
+    Plan {
+        parent: parent(),
+        shards: vec![shard],
+        tables: vec![TableDocument::default()],
+        feature_level: FeatureLevel::NEWEST,
+        common_end: Hlc::ZERO,
+        end: hlc,
+    }
 }
 
 fn owner() -> Owner {

@@ -9,7 +9,7 @@ use crate::{
 pub(super) fn check(survey: &Survey, at: &ParentReference, target: &Target) -> Result<(), PlanError> {
     let Some((found, newest)) = survey.incarnations.get(at).and_then(|found| Some((found, found.newest()?))) else { return Ok(()) };
     let is_freed = match target {
-        Target::Latest | Target::Time(_) => found.is_expired(),
+        Target::Latest | Target::Consistent | Target::Time(_) => found.is_expired(),
         Target::Backup { until_ms, .. } => found.remains.as_ref().is_some_and(|remains| !remains.backups.contains_key(until_ms)),
         // A plan reaches its cuts exactly, or fails.
         Target::Cuts(_) | Target::Named(_) => false,

@@ -57,7 +57,16 @@ impl Planner {
 }
 
 /// Plans from a survey that holds only the lineage so far.
-pub(crate) async fn read_and_plan(client: &Client, mut lineage: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
+pub(crate) async fn read_and_plan(client: &Client, lineage: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
+    if *target != Target::Consistent {
+        return plan_until_stable(client, lineage, target, options).await;
+    }
+    let latest = plan_until_stable(client, lineage.clone(), &Target::Latest, &Options { omits_files: true, ..options.clone() }).await?;
+    // A shard may have had further entries in the millisecond of its last one.
+    plan_until_stable(client, lineage, &Target::Time(latest.common_end.millis().saturating_sub(1)), options).await
+}
+
+async fn plan_until_stable(client: &Client, mut lineage: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
     loop {
         let plan = plan_once(client, lineage.clone(), target, options).await?;
         // A living cluster may have published a split meanwhile. The log that was read may then delete the keys of a child that the plan lacks.

@@ -7,7 +7,7 @@ use strata_base::{ShardId, TableId};
 /// The tables of a target, as the restored incarnation describes them: since the last change among them, because it does not know those before.
 pub(super) fn choose(document: &ClusterDocument, target: &Target) -> Result<Vec<TableDocument>, PlanError> {
     let (moment_ms, named): (u64, Option<Vec<&ShardId>>) = match target {
-        Target::Latest | Target::Named(_) => (u64::MAX, None),
+        Target::Latest | Target::Consistent | Target::Named(_) => (u64::MAX, None),
         Target::Time(ms) => (*ms, None),
         Target::Backup { checkpoints, until_ms, .. } => (*until_ms, Some(checkpoints.keys().collect())),
         Target::Cuts(cuts) => (u64::MAX, Some(cuts.keys().collect())),

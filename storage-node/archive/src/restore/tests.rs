@@ -108,6 +108,23 @@ fn a_time_is_cut_within_a_run_and_every_earlier_time_is_reached() {
 }
 
 #[test]
+fn the_consistent_target_ends_where_the_shard_that_lags_does() {
+    let world = World::new(&[(1, None)]);
+    world.put_cluster(1, None, &[1], &[(SHARD, None, Vec::new()), (8, None, Vec::new())]);
+    world.put_log(1, 1, 0, &[(SHARD, 0, entries(1, 30)), (8, 0, entries(1, 12))]);
+    let ends = |target: Target| {
+        let plan = world.plan(target, Options::default()).0.expect("it can be restored");
+        (Vec::from_iter(plan.shards.iter().map(|shard| shard.cut.index)), plan.common_end < plan.last_write())
+    };
+    assert_eq!(ends(Target::Latest), (vec![30, 12], true));
+    assert_eq!(ends(Target::Time(20_500)), (vec![20, 12], true));
+    assert_eq!(ends(Target::Time(9_500)), (vec![9, 9], false));
+    assert_eq!(ends(Target::Consistent), (vec![11, 11], false));
+    world.put_log(1, 1, 1, &[(8, 0, entries(20, 30))]);
+    assert_eq!(ends(Target::Consistent), (vec![11, 11], false), "what lies behind a gap does not count");
+}
+
+#[test]
 fn a_gap_is_named_where_the_plan_ends_at_it_and_not_where_it_lies_behind_the_target() {
     let world = World::new(&[(1, None)]);
     world.put_cluster(1, None, &[1], &[(SHARD, None, Vec::new())]);
