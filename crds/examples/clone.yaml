@@ -21,6 +21,8 @@ spec:
   # Values of the label topology.kubernetes.io/zone: kubectl get nodes --label-columns topology.kubernetes.io/zone
   # Immutable. Without this field, Kubernetes chooses the machines.
   zones: [a, b, c]
+  # As in the source. It needs feature level 12 there.
+  transactions: Table
   storage:
     size: 20Gi
   # If the source has auth or tables, declare them here, too, with Secrets for staging, and without role or mirror.

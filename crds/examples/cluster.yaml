@@ -12,6 +12,8 @@ spec:
   zones: [a, b, c]
   replicationFactor: 3
   shards: 16
+  # Transactions, scripts and commands may combine any keys, as on a single Redis.
+  transactions: Table
   storage:
     size: 20Gi
   # Each node sizes its caches from the memory limit.

@@ -7,5 +7,7 @@ metadata:
 spec:
   version: "0.1.0"
   nodes: 3
+  # Transactions, scripts and commands may combine any keys, as on a single Redis.
+  transactions: Table
   storage:
     size: 20Gi

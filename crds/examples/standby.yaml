@@ -28,6 +28,8 @@ metadata:
 spec:
   version: "0.1.0"
   nodes: 3
+  # As in the source. It needs feature level 12 there.
+  transactions: Table
   storage:
     size: 20Gi
   auth:

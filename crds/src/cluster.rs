@@ -100,6 +100,7 @@ use std::collections::BTreeMap;
     validation = tables::guards_tables(),
     validation = tables::keeps_tables(),
     validation = tables::tables_fit_nodes(),
+    validation = tables::has_level_for_transactions(),
     validation = tiering::has_bucket(),
     validation = tiering::has_age_for_rows(),
     validation = tiering::has_retention_for_rows(),
@@ -166,6 +167,10 @@ pub struct KVClusterSpec {
     /// When a write to the default table is acknowledged. It needs feature level 5. Default: when a majority of the replicas has it on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<DurabilityPolicy>,
+    /// Which keys of the default table one transaction, script or command may combine on the plain port. `Table` needs feature level 12. A change
+    /// needs no restart. Default: Slot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<Transactions>,
     /// Whether the default table has the change stream `__changes__`. It needs `spec.archive` and feature level 6. A change needs no
     /// restart. Setting it to false ends the stream and its history. By default, a new table has no stream, and an existing stream goes on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -559,10 +564,20 @@ pub enum ReadFrom {
     Followers,
 }
 
+/// Which keys one transaction, script or command may combine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum Transactions {
+    /// Keys of one slot, as in Redis Cluster.
+    Slot,
+    /// Any keys of the table. Those of several slots take a two-phase commit, which is slower.
+    Table,
+}
+
 /// How keys are spread over slots.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum Slots {
-    /// Keys are spread over all slots, as in Redis Cluster. Transactions, scripts and atomic multi-key commands need keys with the same hash tag.
+    /// Keys are spread over all slots, as in Redis Cluster. Transactions, scripts and atomic multi-key commands need keys with the same hash tag,
+    /// unless the table has `transactions: Table`.
     #[default]
     All,
     /// All keys are in one slot, so transactions, scripts and multi-key commands accept any keys, as Sidekiq and Celery require. The

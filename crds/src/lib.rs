@@ -65,7 +65,7 @@ pub use cluster::{
     Mirror, MirrorLocal, MirrorStatus, MirrorTls, NetworkPolicySettings, OnStoreDown, PodTemplate, QuarantineStatus, ReadFrom, Reads,
     RecoveredShard, RecoveryStatus, Repair, Resources, RestoreProgress, Role, RolloutStatus, Scrub, ScrubStatus, ShardsStatus, Slots,
     SourceDependency, SplitPolicy, SplitStatus, Storage, StreamSpec, StreamStatus, TablePhase, TableSpec, TableStatus, TableTiering,
-    Tiering, TieringStatus, TlsMode, Update, VolumePolicy, WorkStatus,
+    Tiering, TieringStatus, TlsMode, Transactions, Update, VolumePolicy, WorkStatus,
 };
 pub use cluster::{ArchiveLocation, ArchiveStatus, CleanupStatus, Hold, HoldState, HoldStatus};
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};
@@ -76,7 +76,7 @@ pub use quantity::{Period, Size};
 pub use reference::{Reference, SecretKeyReference};
 pub use rehearsal::{BackupDigest, Rehearsal, RehearsalResult, RehearsalStatus};
 pub use restore::{
-    BeyondEnd, KVRestore, KVRestoreSpec, KVRestoreStatus, RestoreMode, RestorePlan, RestoreSource, RestoreTarget, TargetKind,
+    BeyondEnd, KVRestore, KVRestoreSpec, KVRestoreStatus, RestoreMode, RestorePlan, RestoreSource, RestoreTarget, TargetKind, TornInterval,
 };
 pub use scheduled_backup::{BackupSummary, KVScheduledBackup, KVScheduledBackupSpec, KVScheduledBackupStatus};
 pub use service::{PerNodeServices, ServiceSettings, ServiceType};

@@ -85,7 +85,8 @@ pub struct RestoreSource {
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("x-kubernetes-validations" = [time_with_its_type(), backup_with_its_type()]))]
 pub struct RestoreTarget {
-    /// Whether to restore the latest state, a named backup, or the state at a given time. Default: Latest.
+    /// `Latest` restores all that the bucket has of each shard. `Consistent` ends at the newest time that all shards reach, so no
+    /// transaction across shards is torn. `Backup` restores a named backup, and `Time` the state at a given time. Default: Latest.
     #[serde(rename = "type")]
     pub kind: TargetKind,
     /// Point in time to restore if `type` is `Time`, such as `2026-03-01T12:00:00Z`. The value must include a time zone. Only writes made
@@ -121,6 +122,8 @@ pub enum TargetKind {
     Backup,
     /// The state at a given time.
     Time,
+    /// The state at the newest time that all shards reach.
+    Consistent,
 }
 
 /// What to do if the archive ends before the target time.
@@ -197,4 +200,18 @@ pub struct RestorePlan {
     pub log_bytes: i64,
     /// Ranges of the log before the target time that are missing from the archive. Each entry describes one gap.
     pub gaps: Vec<String>,
+    /// The archives of the shards end at different times. In a table with `transactions: Table`, a transaction from this interval may be
+    /// restored in only some of its shards. The target `Consistent` ends before it. Absent if there is no such interval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub torn: Option<TornInterval>,
+}
+
+/// The interval in which a restore may tear a transaction across shards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TornInterval {
+    /// The newest time that all shards reach.
+    pub from: Time,
+    /// The time of the last write that is restored.
+    pub to: Time,
 }

@@ -115,6 +115,8 @@ pub enum Moment {
     Latest,
     /// The same, for all shards but these.
     LatestExcept(BTreeSet<ShardId>),
+    /// The last that all shards reach.
+    Consistent,
     /// A time, in milliseconds since the Unix epoch.
     Time(u64),
     /// That of a backup.
@@ -438,6 +440,7 @@ impl Moment {
         match self {
             Moment::Named(name) => Target::Named(name.clone()),
             Moment::Latest | Moment::LatestExcept(_) => Target::Latest,
+            Moment::Consistent => Target::Consistent,
             Moment::Time(millis) => Target::Time(*millis),
             Moment::Backup { checkpoints, ends, until_millis } => {
                 Target::Backup { checkpoints: checkpoints.clone(), ends: ends.clone(), until_ms: *until_millis }

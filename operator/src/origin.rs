@@ -22,7 +22,9 @@ use std::{
 };
 use strata_archive::{format::documents::Owner, read::lineage::LineageError, restore::PlanError};
 use strata_base::{IncarnationId, ShardId};
-use strata_crds::{BeyondEnd, ClusterPhase, ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVCluster, KVRestore, RestoreMode, TargetKind};
+use strata_crds::{
+    BeyondEnd, ClusterPhase, ErrorClass, JobPhase, KVBackup, KVBackupStatus, KVCluster, KVRestore, RestoreMode, TargetKind, TornInterval,
+};
 use strata_planner::bootstrap::BucketFact;
 
 /// A class and a sentence.
@@ -151,6 +153,7 @@ pub fn moment(fact: &RestoreFact) -> Result<(Moment, Option<IncarnationId>), Tro
             let backup = fact.backup.as_ref().filter(|backup| backup.status.as_ref().is_some_and(is_meant));
             backup.map_or_else(|| Ok((Moment::Named(name.clone()), named)), of_backup)
         }
+        (TargetKind::Consistent, ..) => Ok((Moment::Consistent, named)),
         _ => Ok((Moment::Latest, named)),
     }
 }
@@ -279,7 +282,19 @@ pub fn out_of_range(source: &Source, plan: &PlannedRestore) -> Option<Trouble> {
             format!("the archive has no write before {wanted}, so nothing would be restored: choose a later time"),
         ));
     }
+    if matches!(source.question.ask, Ask::Plan { moment: Moment::Consistent, .. }) && plan.last_write.millis() == 0 && plan.end.millis() > 0
+    {
+        let message =
+            "a shard has archived nothing since the first write of the cluster, so nothing would be restored: choose the target Latest";
+        return Some((ErrorClass::TargetTooEarly, message.to_owned()));
+    }
     beyond_end(source, plan).map(|message| (ErrorClass::TargetBeyondEnd, message))
+}
+
+/// Where a plan may tear a transaction across shards. Kubernetes stores whole seconds, so it is rounded outwards.
+pub fn torn(plan: &PlannedRestore) -> Option<TornInterval> {
+    let time = |millis: u64| strata_crds::time_of_millis(millis / 1_000 * 1_000);
+    plan.torn().map(|(from, to)| TornInterval { from: time(from.millis()), to: time(to.millis() + 1_000) })
 }
 
 /// Why the wanted moment is not reached.
@@ -292,7 +307,7 @@ fn beyond_end(source: &Source, plan: &PlannedRestore) -> Option<String> {
     let torn = plan.shards.iter().find(|shard| shard.gap.is_some());
     let torn = torn.map(|torn| format!("the log of shard {} has a gap after {}", torn.shard, until(torn.cut.hlc.millis())));
     let wanted = match moment {
-        Moment::Latest | Moment::LatestExcept(_) => return None,
+        Moment::Latest | Moment::LatestExcept(_) | Moment::Consistent => return None,
         Moment::Time(wanted) => wanted,
         Moment::Backup { .. } | Moment::Named(_) => {
             let remedy = "put back the lost log objects, choose another backup, or set onTargetBeyondEnd to RestoreToLatest";

@@ -84,6 +84,9 @@ pub struct PersistedPlan {
     /// Stretches of log that the bucket lacked, one sentence each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<String>,
+    /// Where the restore may have torn a transaction across shards.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub torn: Option<strata_crds::TornInterval>,
 }
 
 /// What the entry `state.json` holds.

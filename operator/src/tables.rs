@@ -31,6 +31,7 @@ pub fn catalog(seen: &Observation) -> &Catalog {
         durability: BTreeMap::new(),
         streams: BTreeMap::new(),
         tiered_rows: BTreeSet::new(),
+        cross_shard: BTreeSet::new(),
     };
     reports(seen).map(|(_, report)| &report.catalog).max_by_key(|catalog| catalog.version).unwrap_or(&EMPTY)
 }

@@ -231,6 +231,10 @@ pub struct RecoveryStatus {
     pub estimated_restore_seconds: Option<i64>,
     /// Ranges of the log that are missing from the bucket. Each entry describes one gap.
     pub gaps: Vec<String>,
+    /// The restore that began this incarnation may have brought back a transaction from this interval in only some of its shards. Absent
+    /// if there is no such interval, or if no table had `transactions: Table` then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub torn: Option<crate::TornInterval>,
 }
 
 /// Progress of a restore.

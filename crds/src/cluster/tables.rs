@@ -1,6 +1,6 @@
 //! `spec.tables` and `status.tables` of a KVCluster.
 
-use super::{DurabilityPolicy, Mirror, Role, Slots, SplitPolicy, TableTiering, default_shards, mirror};
+use super::{DurabilityPolicy, Mirror, Role, Slots, SplitPolicy, TableTiering, Transactions, default_shards, mirror};
 use crate::{Problem, SecretKeyReference, quantity::is_immutable};
 use kube::{KubeSchema, core::Rule};
 use schemars::JsonSchema;
@@ -28,6 +28,9 @@ pub struct TableSpec {
     /// When a write to the table is acknowledged, as in `spec.durability`, which does not apply to it. Default: when a majority has it on disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<DurabilityPolicy>,
+    /// Which keys of the table one transaction may combine, as in `spec.transactions`, which does not apply to it. Default: Slot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<Transactions>,
     /// Which data of the table moves to the bucket, beside the large values that `spec.tiering` moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tiering: Option<TableTiering>,
@@ -81,6 +84,15 @@ pub(super) fn guards_tables() -> Rule {
     Rule::new("has(self.auth) || self.tables.all(table, !has(table.passwordSecretRef))")
         .message("spec.tables[].passwordSecretRef protects nothing while the user default has no password: set spec.auth, too")
         .field_path(".auth")
+}
+
+pub(super) fn has_level_for_transactions() -> Rule {
+    Rule::new(
+        "!has(self.featureLevel) || self.featureLevel >= 12 || !((has(self.transactions) && self.transactions == 'Table') || \
+         self.tables.exists(t, t.state != 'Dropped' && has(t.transactions) && t.transactions == 'Table'))",
+    )
+    .message("transactions: Table needs feature level 12: raise spec.featureLevel, or remove the setting")
+    .field_path(".featureLevel")
 }
 
 pub(super) fn tables_fit_nodes() -> Rule {

@@ -218,6 +218,7 @@ fn shown(plan: &PlannedRestore) -> RestorePlan {
         checkpoint_bytes: number(plan.file_bytes),
         log_bytes: number(plan.log_bytes),
         gaps: gaps(&plan.shards),
+        torn: origin::torn(plan),
     }
 }
 

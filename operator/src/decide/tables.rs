@@ -18,6 +18,7 @@ mod report;
 mod split;
 mod streams;
 mod tiering;
+mod transactions;
 
 pub(super) use load::question;
 
@@ -86,6 +87,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     pass.declare_users();
     pass.declare_durability();
     pass.declare_tiering();
+    pass.declare_transactions();
     pass.declare_streams();
     pass.declare_mirror_users();
     pass.next.recoveries.extend(super::recovery::unlisted(seen, life));

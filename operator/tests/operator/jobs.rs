@@ -295,6 +295,21 @@ fn the_plan_of_a_cluster_that_was_never_written_has_no_time() {
 }
 
 #[test]
+fn a_plan_names_where_transactions_may_be_torn_and_the_consistent_target_ends_before() {
+    let planned = |target: &str, level: strata_base::FeatureLevel| {
+        let (fact, Inquiry::Found(found)) = asked("Plan", target, "") else { panic!("the bucket answers") };
+        let mut found = (*found).clone();
+        found.plan.iter_mut().flatten().for_each(|plan| plan.feature_level = level);
+        restore::decide(at(1), &fact, &StoreFact::default(), Some(&Inquiry::Found(Arc::new(found))), None)
+    };
+    let torn = |level| planned("{type: Latest}", level).plan.and_then(|plan| plan.torn).map(|torn| (torn.from, torn.to));
+    assert_eq!(torn(strata_base::FeatureLevel::SLABS), None);
+    assert_eq!(torn(strata_base::FeatureLevel::TRANSACTIONS), Some((time_of_millis(0), time_of_millis(10_000))));
+    let problem = planned("{type: Consistent}", strata_base::FeatureLevel::TRANSACTIONS).problem.expect("one shard has no log");
+    assert!(problem.class == ErrorClass::TargetTooEarly && problem.message.ends_with("choose the target Latest"), "{problem:?}");
+}
+
+#[test]
 fn a_target_before_the_first_write_is_no_empty_cluster() {
     let (fact, answer) = asked("NewCluster", "{type: Time, time: '1970-01-01T00:00:02Z'}", "");
     let failed = restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), None);

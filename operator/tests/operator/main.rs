@@ -25,4 +25,5 @@ mod standby;
 mod status;
 mod tables;
 mod tiering;
+mod transactions;
 mod versions;

@@ -32,6 +32,7 @@ pub(super) fn suggest(now: Timestamp, restore: &KVRestore, status: &KVRestoreSta
     let time = match target.kind {
         TargetKind::Backup => None,
         TargetKind::Time => target.time.as_ref().map(|time| Time(time.0.min(latest))),
+        TargetKind::Consistent => old.and_then(|old| old.time.clone()).or_else(|| plan.reachable.clone()),
         // The latest state is chosen when a cluster begins.
         TargetKind::Latest => status.source_unused_since.is_none().then_some(Time(latest)),
     };
