@@ -52,5 +52,6 @@ pub mod history;
 pub mod place;
 pub mod say;
 pub mod scene;
+pub mod serializability;
 pub mod siege;
 pub mod workload;

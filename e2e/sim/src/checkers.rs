@@ -18,6 +18,7 @@ mod readiness;
 mod replicas;
 pub(crate) mod restores;
 pub(crate) mod scratch_copy;
+pub(crate) mod transactions;
 mod window;
 
 use crate::{models::cluster::Cluster, runtime::Context, violation::Violation};
@@ -28,6 +29,7 @@ use promises::PromiseChecker;
 use readiness::ReadinessChecker;
 use replicas::ReplicaChecker;
 use strata_base::{ShardId, StoreId};
+use transactions::TransactionChecker;
 
 /// The checkers that remember the cluster's past.
 #[derive(Default)]
@@ -37,6 +39,7 @@ pub(crate) struct Checkers {
     pub(crate) promises: PromiseChecker,
     pub(crate) committed: CommittedLog,
     pub(crate) readiness: ReadinessChecker,
+    pub(crate) transactions: TransactionChecker,
     references: ReferenceChecker,
 }
 

@@ -66,7 +66,7 @@ mod workloads;
 
 pub use limits::SHRINK_ATTEMPTS_MAX;
 pub use planted::Planted;
-pub use played::{Counts, Played, StreamCounts};
+pub use played::{Counts, Played, StreamCounts, TransactionCounts};
 pub use schedule::{
     fault::{Amnesia, Disaster, Fault, Loss, Mishap, OperatorFault, RestoreStage, TimedFault, Victim, Work},
     options::{OperatorTrouble, Options, StoreTrouble, StreamOptions},

@@ -16,7 +16,7 @@ use crate::{
     faults,
     models::bucket::newest_document,
     planted::Planted,
-    played::{Counts, Played, StreamCounts},
+    played::{Counts, Played, StreamCounts, TransactionCounts},
     runtime::Context,
     schedule::{
         fault::{Fault, OperatorFault},
@@ -140,6 +140,10 @@ fn played(Simulation { cx, cluster, workloads, checkers, .. }: Simulation) -> Pl
     if cx.options.streams.is_some() {
         let StreamCounts { events, bucket_reads, mirrored, switchovers, .. } = counts.streams;
         summary += &format!("; {events} events, {bucket_reads} reads of history, {mirrored} mirrored, {switchovers} switchovers");
+    }
+    if cx.options.has_transactions {
+        let TransactionCounts { committed, recoveries, restores, .. } = counts.transactions;
+        summary += &format!("; {committed} transactions, {recoveries} recoveries, {restores} audited restores");
     }
     if cx.options.retention_millis.is_some() {
         let Counts { floor_millis, needed_documents: (first, newest), freed_documents, .. } = counts;

@@ -106,6 +106,7 @@ impl Planted {
             || self.needs_repair()
             || self.needs_recovery()
             || self.needs_table()
+            || (self.needs_transactions() && self.needs_bucket())
             || self.rule().is_some_and(|rule| of_operators.contains(&rule))
     }
 
@@ -116,7 +117,7 @@ impl Planted {
 
     /// Whether it can only show where a shard splits.
     pub(crate) fn needs_splits(self) -> bool {
-        matches!(self.rule(), Some(Mistake::LeaseInSplit | Mistake::SlotsUnchecked | Mistake::TrimSkipsSlabs))
+        matches!(self.rule(), Some(Mistake::LeaseInSplit | Mistake::SlotsUnchecked | Mistake::SplitUndrained | Mistake::TrimSkipsSlabs))
             || self.needs_archived_splits()
     }
 
@@ -128,7 +129,20 @@ impl Planted {
         };
         let of_rows = [FetchErrorIsAbsent, GoneRowTaken, HomeKeepsFingerprint, MovedOverWrite, StaleRowComesHome, WrittenWhileCold];
         let of_ranges = [FrameWithoutSlabs, RangeKeepsSummary, StepIgnoresFlush, TrimSkipsSlabs];
-        self.rule().is_some_and(|rule| [&of_rows[..], &of_ranges, &[CensusSkipsSlabs, SummaryBeforeUpload]].concat().contains(&rule))
+        self.rule().is_some_and(|rule| {
+            [&of_rows[..], &of_ranges, &[CensusSkipsSlabs, Mistake::SlabOverHeldKey, SummaryBeforeUpload]].concat().contains(&rule)
+        })
+    }
+
+    /// Whether only transactions across shards can show it.
+    pub(crate) fn needs_transactions(self) -> bool {
+        use Mistake::{
+            EarlyForget, InquiryUnproven, IntentsUnloaded, PermitUnchecked, PrepareUncommitted, ReaderReleasedEarly, ReplyBeforeResolve,
+            SlabOverHeldKey, SplitUndrained, StandbyResolvesIntents, StepUnstamped, StripesIgnored,
+        };
+        let of_commits = [EarlyForget, InquiryUnproven, PermitUnchecked, PrepareUncommitted, ReplyBeforeResolve, StepUnstamped];
+        let of_holds = [IntentsUnloaded, ReaderReleasedEarly, SlabOverHeldKey, SplitUndrained, StandbyResolvesIntents, StripesIgnored];
+        self.rule().is_some_and(|rule| of_commits.contains(&rule) || of_holds.contains(&rule))
     }
 
     /// Whether only the applications can show it.
@@ -215,6 +229,7 @@ impl Planted {
             Mistake::BackupRecordStale,
             Mistake::NeededDocumentFreed,
             Mistake::PinIgnored,
+            Mistake::StandbyResolvesIntents,
             BackupSegmentsRemoved,
             ArchivedAssumed,
             CheckpointIndexLate,

@@ -82,6 +82,23 @@ pub struct Counts {
     pub memory_refusals: u64,
     /// What consumers and mirrors did.
     pub streams: StreamCounts,
+    /// What became of transactions across shards.
+    pub transactions: TransactionCounts,
+}
+
+/// What became of transactions across shards.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TransactionCounts {
+    /// Those that were acknowledged.
+    pub committed: u64,
+    /// Calls of their clients whose outcome stayed unknown.
+    pub unknown: u64,
+    /// Recoveries that leaders asked for.
+    pub recoveries: u64,
+    /// Restores that were audited.
+    pub restores: u64,
+    /// The intents that those had.
+    pub restored_intents: u64,
 }
 
 /// A simulation that ended well.

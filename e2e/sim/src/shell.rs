@@ -149,6 +149,7 @@ fn execute(cx: &mut Context, cluster: &mut Cluster, observer: &mut impl Observer
         Effect::Call(call) => objects::ask(cx, cluster, node, call),
         Effect::Files(work) => tablets::work_with_files(cx, cluster, observer, node, work),
         Effect::Publish(routes) => cluster.nodes[node].routes = routes,
+        Effect::Recover(recovery) => observer.recovery_wanted(cx, cluster, node, *recovery),
         // A simulated disk is read in no time.
         Effect::PaceCopies(_) | Effect::Tell { .. } => {}
         Effect::Log(event) => cx.tell(format!("node {node}: {event}")),

@@ -60,6 +60,9 @@ impl Simulation {
         if self.cx.options.streams.is_some() {
             self.cx.queue.after(0, Action::Streams);
         }
+        if self.cx.options.has_transactions {
+            self.cx.queue.after(0, Action::Transactions);
+        }
         self.cx.queue.after(0, Action::Admin);
         self.cx.queue.after(0, Action::Inspect);
         if self.cx.options.has_table {
@@ -119,6 +122,7 @@ impl Simulation {
             (Action::Abandon { token }, _) => workloads.clients.abandon(cx, cluster, token),
             (Action::Application, _) => workloads.applications.step(cx, cluster, &workloads.clients),
             (Action::Streams, _) => workloads.streams.step(cx, cluster, &mut checkers.committed, &workloads.clients),
+            (Action::Transactions, _) => workloads.transactions.step(cx, cluster, &workloads.clients),
             (Action::Table, _) => workloads.loads.step(cx, cluster),
 
             (Action::Admin, _) => self.administer(),

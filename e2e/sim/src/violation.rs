@@ -39,6 +39,8 @@ pub enum Check {
     Stream,
     /// A standby holds what its source held at its position, and a switchover loses nothing.
     Mirror,
+    /// Transactions across shards are atomic and strictly serializable, also in restores.
+    Transactions,
     /// Histories are linearizable, says the checker outside.
     Linearizability,
 }
@@ -63,6 +65,7 @@ impl Check {
             Check::Operator => "operator",
             Check::Stream => "stream",
             Check::Mirror => "mirror",
+            Check::Transactions => "transactions",
             Check::Linearizability => "linearizability",
         }
     }

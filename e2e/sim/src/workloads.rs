@@ -5,6 +5,7 @@ pub(crate) mod clients;
 mod loads;
 mod mixture;
 pub(crate) mod streams;
+mod transactions;
 
 use crate::{
     models::cluster::Cluster,
@@ -16,6 +17,7 @@ use clients::Clients;
 use loads::Loads;
 use strata_node::host::Outcome;
 use streams::Streams;
+use transactions::Transactions;
 
 /// All workloads. Those that a run's options leave out are never scheduled.
 pub(crate) struct Workloads {
@@ -23,6 +25,7 @@ pub(crate) struct Workloads {
     pub(crate) applications: Applications,
     pub(crate) loads: Loads,
     pub(crate) streams: Streams,
+    pub(crate) transactions: Transactions,
 }
 
 impl Workloads {
@@ -32,6 +35,7 @@ impl Workloads {
             applications: Applications::default(),
             loads: Loads::new(run.seed),
             streams: Streams::default(),
+            transactions: Transactions::default(),
         }
     }
 
@@ -43,6 +47,8 @@ impl Workloads {
             self.streams.hear(token, outcome);
         } else if token & loads::TOKENS != 0 {
             self.loads.hear(cx, cluster, token, outcome);
+        } else if token & transactions::TOKENS != 0 {
+            self.transactions.hear(token, outcome);
         } else {
             self.clients.hear(cx, cluster, token, outcome);
         }

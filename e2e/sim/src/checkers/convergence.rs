@@ -3,7 +3,8 @@
 use super::replicas::has_foreign_keys;
 use crate::{models::cluster::Cluster, runtime::Context};
 use strata_base::{ShardId, SlotRange};
-use strata_engine::tablet::TabletStore;
+use strata_engine::tablet::{TabletFamily, TabletStore};
+use strata_kv::format::intent::RowKind;
 use strata_node_api::{ClaimState, MemberRole, SourceNeed};
 
 /// Whether every shard is led, every member has all of its log, and nobody else has any of it.
@@ -41,6 +42,18 @@ pub(crate) fn are_replicas_equal(cx: &Context, cluster: &Cluster) -> Result<(), 
                 _ => {}
             }
         }
+    }
+    are_transactions_finished(cx, cluster)
+}
+
+/// Whether no intent and no commit row is left.
+fn are_transactions_finished(cx: &Context, cluster: &Cluster) -> Result<(), String> {
+    for (shard, _) in cluster.shards.iter().filter(|_| cx.options.has_transactions) {
+        let mut kind = None;
+        if let Some(tablet) = cluster.leader(*shard).and_then(|(node, _)| cluster.nodes[node].disk.tablets.newest(*shard)) {
+            tablet.for_each_record(TabletFamily::Meta, |key, _| kind = kind.or(RowKind::split_key(key)));
+        }
+        kind.map_or(Ok(()), |row| Err(format!("shard {shard} keeps the row {row:?} of a transaction")))?;
     }
     Ok(())
 }

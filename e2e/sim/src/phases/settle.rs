@@ -7,6 +7,7 @@ use crate::{
     violation::{Check, Violation, must_live},
     workloads::{clients, streams::phase::Phase},
 };
+use strata_base::FeatureLevel;
 use strata_e2e::history::Call;
 
 /// Since when the cluster has to serve: since everything was mended, or since operators have founded it after that.
@@ -39,7 +40,19 @@ fn roll_out(sim: &mut Simulation, mended: u64) -> Result<u64, Violation> {
 pub(super) fn read_back(sim: &mut Simulation, since: u64) -> Result<(), Violation> {
     serve(sim, clients::probes(&sim.cluster), since)?;
     serve(sim, sim.workloads.clients.ledger.final_reads(), since)?;
-    sim.workloads.clients.ledger.check_final_reads().map_err(|sentence| Check::Account.says(sentence))
+    sim.workloads.clients.ledger.check_final_reads().map_err(|sentence| Check::Account.says(sentence))?;
+    audit(sim)
+}
+
+/// No hold keeps a transaction from the accounts, and all transactions were strictly serializable.
+fn audit(sim: &mut Simulation) -> Result<(), Violation> {
+    if !sim.cx.options.has_transactions || sim.cluster.catalog().feature_level < FeatureLevel::TRANSACTIONS {
+        return Ok(());
+    }
+    sim.workloads.transactions.order_audits();
+    let is_audited = sim.run_until(sim.cx.now() + SERVING_BOUND, |sim| sim.workloads.transactions.is_audited())?;
+    sim.workloads.transactions.check_history()?;
+    must_live(is_audited, || format!("everything is mended, and no transaction gets the accounts: {}", sim.cluster.describe_replicas()))
 }
 
 pub(super) fn serve(sim: &mut Simulation, calls: Vec<(String, Call)>, since: u64) -> Result<(), Violation> {

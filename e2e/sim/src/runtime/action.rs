@@ -30,6 +30,8 @@ pub(crate) enum Action {
     Application,
     /// Consumers, mirrors and their writers look at their requests.
     Streams,
+    /// The coordinators of transactions across shards look at their requests.
+    Transactions,
     /// The admin does what is next.
     Admin,
     /// The client of the named table takes a step.

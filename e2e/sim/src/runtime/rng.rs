@@ -26,6 +26,8 @@ pub(crate) struct Rngs {
     pub(crate) applications: Rng,
     /// What consumers, mirrors and their writers do.
     pub(crate) streams: Rng,
+    /// What transactions across shards do, and what befalls their coordinators.
+    pub(crate) transactions: Rng,
 }
 
 impl Rngs {
@@ -43,6 +45,7 @@ impl Rngs {
             copies: root.fork(),
             applications: root.fork(),
             streams: root.fork(),
+            transactions: root.fork(),
         }
     }
 }

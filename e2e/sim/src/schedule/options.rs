@@ -110,6 +110,9 @@ pub struct Options {
     /// Whether half of their attempts have no memory for long replies.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_memory: bool,
+    /// Whether clients run transactions across shards, once the feature level allows it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_transactions: bool,
     /// That of the default table, in a run without operators that starts at the newest level.
     #[serde(default, skip_serializing_if = "is_default")]
     pub durability: Durability,
@@ -396,6 +399,7 @@ impl Options {
             loses_quorum_in_split: None,
             has_applications: false,
             lacks_memory: false,
+            has_transactions: false,
             durability: Durability::default(),
             record_cache_bytes: None,
             loops: Vec::new(),

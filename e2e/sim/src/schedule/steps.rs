@@ -104,6 +104,7 @@ impl Step {
             | Effect::Publish(_)
             | Effect::Log(_)
             | Effect::Tell { .. }
+            | Effect::Recover(_)
             | Effect::PaceCopies(_) => None,
         }
     }

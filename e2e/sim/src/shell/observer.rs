@@ -9,7 +9,7 @@ use crate::{
 use std::sync::Arc;
 use strata_base::{PeerId, ShardId};
 use strata_engine::tablet::Tablet;
-use strata_node::host::{Effect, Outcome};
+use strata_node::host::{Effect, Outcome, Recovery};
 use strata_node_api::Answer;
 
 /// Clients with open connections. Whoever ends a process needs them.
@@ -22,6 +22,9 @@ pub(crate) trait Connections {
 pub(crate) trait Observer: Connections {
     /// A node says what became of a command.
     fn command_done(&mut self, cx: &mut Context, cluster: &Cluster, token: Token, outcome: &Outcome);
+
+    /// A leader has kept the row of a transaction for too long.
+    fn recovery_wanted(&mut self, cx: &mut Context, cluster: &Cluster, node: usize, recovery: Recovery);
 
     /// A node answers an order.
     fn order_answered(&mut self, cx: &mut Context, cluster: &Cluster, node: usize, ticket: u64, answer: Answer);

@@ -11,7 +11,7 @@ use crate::{
 use std::sync::Arc;
 use strata_base::{PeerId, ShardId};
 use strata_engine::tablet::Tablet;
-use strata_node::host::{Effect, Outcome};
+use strata_node::host::{Effect, Outcome, Recovery};
 use strata_node_api::Answer;
 
 /// The parts that listen to the nodes, borrowed for one task.
@@ -32,6 +32,10 @@ impl Observer for Listeners<'_> {
         self.workloads.command_done(cx, cluster, token, outcome);
     }
 
+    fn recovery_wanted(&mut self, cx: &mut Context, cluster: &Cluster, node: usize, recovery: Recovery) {
+        self.workloads.transactions.recover(cx, cluster, node, recovery);
+    }
+
     fn order_answered(&mut self, cx: &mut Context, cluster: &Cluster, node: usize, ticket: u64, answer: Answer) {
         hosts::check_epoch(cx, cluster, node, ticket, &answer);
         self.control.order_answered(cx, cluster, node, ticket, answer);
@@ -39,6 +43,7 @@ impl Observer for Listeners<'_> {
 
     fn turn_taken(&mut self, cx: &mut Context, cluster: &Cluster, node: usize, effects: &[Effect<Token>]) {
         self.checkers.committed.record(cx, cluster, node, effects);
+        self.checkers.transactions.record(cx, effects);
         quarantine::check_effects(cx, cluster, node, effects);
     }
 

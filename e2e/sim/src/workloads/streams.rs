@@ -14,7 +14,7 @@ mod mirror;
 mod pair;
 pub(crate) mod phase;
 mod reader;
-mod router;
+pub(super) mod router;
 mod writer;
 
 pub(super) use router::TOKENS;

@@ -162,6 +162,27 @@ fn rows_move_into_slabs_and_are_read() -> Result<(), Failure> {
 }
 
 #[test]
+fn transactions_span_shards_and_are_recovered() -> Result<(), Failure> {
+    check(
+        without_bucket,
+        |options| options.has_transactions && options.starts_at_newest_level && options.shards > 1 && options.command_bound.is_none(),
+        |Counts { transactions, .. }| transactions.committed > 30 && transactions.recoveries > 0,
+    )
+}
+
+#[test]
+fn restores_to_a_moment_keep_transactions_whole() -> Result<(), Failure> {
+    check(
+        with_one_loss,
+        |options| {
+            let has_level = options.starts_at_newest_level && options.operator.is_some();
+            options.has_transactions && has_level && options.shards > 1 && options.command_bound.is_none() && options.time_is_sound
+        },
+        |of| of.transactions.restored_intents > 0,
+    )
+}
+
+#[test]
 fn loads_replace_a_table() -> Result<(), Failure> {
     check(with_one_loss, |options| options.has_table && options.adds_archive_micros.is_none() && !options.is_lost_amid, |of| of.loads > 0)
 }

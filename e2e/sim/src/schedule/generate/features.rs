@@ -57,6 +57,13 @@ pub(crate) fn draw_slabs(options: &mut Options, planted: Option<Planted>, rng: &
     options.slabs = has_slabs.then(|| TinySlabs::draw(rng));
 }
 
+/// Lets transactions span shards in half of the runs. Other mutants than theirs are looked for without.
+pub(crate) fn draw_transactions(options: &mut Options, planted: Option<Planted>, rng: &mut Rng) {
+    let is_needed = planted.is_some_and(Planted::needs_transactions);
+    options.starts_at_newest_level |= is_needed && (options.operator.is_some() || options.store.is_none());
+    options.has_transactions = is_needed || (planted.is_none() && rng.bool());
+}
+
 /// Chooses whether the applications run, and the durability of the default table.
 pub(crate) fn draw_applications(options: &mut Options, faults: &mut Vec<TimedFault>, planted: Option<Planted>, rng: &mut Rng) {
     let is_early = planted == Some(Planted::Rule(Mistake::ReceivedUnread));
