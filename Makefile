@@ -139,10 +139,10 @@ coverage: ## The share of lines that seeds of the simulation alone come to: `mak
 	@e2e/needs build go
 	@e2e/coverage $(or $(SEEDS),1000)
 
-conformance: ## Redis's own tests of strings, hashes and keys, against a standalone node; `UNIT=type/string` names others, `COLD=1` keeps every row in the bucket
+conformance: ## Redis's own tests of strings, hashes and keys, against a standalone node; `UNIT=type/string` names others, `COLD=1` keeps every row in the bucket, `SHARDED=1` takes a cluster of 16 shards
 	@e2e/needs build conformance $(if $(COLD),go)
 	$(BUILD) $(if $(COLD),--example all_cold,--bin strata-node)
-	@e2e/conformance $(UNIT)
+	@$(if $(SHARDED),STRATA_CONFORMANCE_UNITS="$(UNIT)" STRATA_SCENARIO_SECONDS=1000 e2e/cached cargo test --locked --workspace --test processes -- --nocapture the_tests_of_redis,e2e/conformance $(UNIT))
 
 clients: ## redis-py, go-redis, Jedis, Lettuce and ioredis while leaders change, then Celery, BullMQ, Sidekiq and node-redis; needs Node.js, Maven and Ruby, too
 	@e2e/needs build scenarios clients

@@ -10,6 +10,7 @@
 //!
 //! [`Load`] runs them together, paced and bounded, until the scenario ends it.
 
+pub mod bank;
 pub mod client;
 pub mod counter;
 pub mod crowd;

@@ -9,7 +9,7 @@ pub mod targets;
 
 use crate::{Ground, Wish, measure::sample, servers::found_product};
 use archive::{attach, load, load_growth, restore, slabs, tiering, worst_day};
-use commands::{collections, consumers, families, keyrange, queue, rivals, strings, walks, wear};
+use commands::{collections, consumers, families, keyrange, queue, rivals, strings, transactions, walks, wear};
 use node::{blobs, cold, crowd, loops, scrub, slowest_turn, traces, write_path};
 use replication::{changes, moves, outrun, replicas, splits};
 use strata_e2e::{
@@ -112,6 +112,7 @@ async fn of_data_types(ground: &mut Ground) -> Result<(), Failure> {
         families::families(ground).await?;
     }
     rivals::rows(ground).await?;
+    transactions::rows(ground).await?;
     if ground.wish.has(collections::NAME) {
         collections::collections(ground).await?;
     }

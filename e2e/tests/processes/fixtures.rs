@@ -24,19 +24,24 @@ use strata_e2e::{
     failure::Failure,
     harness::{
         child::Ward,
+        info::Info,
         node_process::{ArchiveSettings, Settings, built, node_binary},
         ports::Ports,
         process::{Options, ProcessCluster, test_folder},
+        resp::Connection,
         wait,
     },
     say::say,
     scene::{Ground, Scene, play_archived},
+    workload::bank::audit_at_rest,
 };
 use strata_engine::identity::Identity;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-// Stored fixtures depend on these four values.
+// Stored fixtures depend on these values.
+const ACCOUNTS: usize = 500;
+const BANK: &str = "bank";
 const CLUSTER_PATH: &str = "fixture/cluster";
 const LOAD_PATH: &str = "fixture/load";
 const BACKUP: &str = "nightly";
@@ -139,6 +144,9 @@ fn open_volumes(fixture: &Fixture) -> Result<(), Failure> {
         if fixture.level >= FeatureLevel::CHANGE_STREAMS {
             Contents::load(fixture.unpack()?.path(), "changes")?.compare(cluster.ports(0).plain).await?;
         }
+        if fixture.level >= FeatureLevel::TRANSACTIONS {
+            audit_bank(cluster, fixture).await?;
+        }
         // Leaders answer the reads, so each replica leads once.
         for node in cluster.indexes() {
             for shard in all_shards(cluster).await? {
@@ -149,6 +157,21 @@ fn open_volumes(fixture: &Fixture) -> Result<(), Failure> {
         cluster.until_archived().await?;
         check_level(cluster, fixture.level)
     })
+}
+
+/// The transactions that were under way are finished, each in all its shards or in none.
+async fn audit_bank(cluster: &ProcessCluster, fixture: &Fixture) -> Result<(), Failure> {
+    script::Session::open(cluster.ports(0).plain, BANK).await?;
+    let mut recoveries = 0;
+    for node in cluster.indexes() {
+        let mut connection = Connection::open(cluster.ports(node).plain).await?;
+        connection.expect(&format!("AUTH {BANK} any"), "OK").await?;
+        Failure::unless(audit_at_rest(&mut connection, ACCOUNTS).await? > 100, || "the bank has lost transfers".to_owned())?;
+        recoveries += Info::read(cluster.ports(node).plain, "transactions").await?.number("strata_transaction_recoveries")?;
+    }
+    // A new fixture may have met none by chance.
+    let is_stored = Fixture::stored()?.iter().any(|stored| stored.path == fixture.path);
+    Failure::unless(recoveries > 0 || !is_stored, || "the fixture has no transaction under way: write it anew".to_owned())
 }
 
 fn restore_latest(fixture: &Fixture) -> Result<(), Failure> {

@@ -8,10 +8,12 @@
 use crate::{
     clients::python_with_redis,
     serving::{all_keys, followers},
+    transactions,
 };
 use futures_util::StreamExt;
 use redis::{RedisResult, cmd};
 use std::{
+    cell::Cell,
     collections::BTreeMap,
     path::{Path, PathBuf},
     process::Stdio,
@@ -20,7 +22,12 @@ use std::{
 };
 use strata_e2e::{
     failure::Failure,
-    harness::{child::Ward, process::Options, standalone::StandaloneNode, wait},
+    harness::{
+        child::Ward,
+        process::{Options, ProcessCluster},
+        standalone::StandaloneNode,
+        wait,
+    },
     place::home,
     say::say,
     scene::play,
@@ -235,6 +242,42 @@ fn applications_work_through_a_follower() -> Result<(), Failure> {
             say(format!("{name} through node {follower}: ok"));
         }
         Ok(())
+    })
+}
+
+/// Kills and restarts the nodes that the applications do not talk to, in turn, for ever.
+async fn kill_leaders(cluster: &mut ProcessCluster, kills: &Cell<usize>) -> Result<(), Failure> {
+    loop {
+        let node = 1 + kills.get() % 2;
+        wait::pause(Duration::from_millis(300)).await;
+        cluster.kill(node);
+        kills.update(|kills| kills + 1);
+        cluster.restart(node).await?;
+        cluster.until_whole().await?;
+        cluster.spread_leaders().await?;
+    }
+}
+
+#[test]
+fn applications_need_no_hash_tags_while_leaders_are_killed() -> Result<(), Failure> {
+    let Some(folder) = std::env::var_os("STRATA_CLIENTS") else {
+        say("skipped: applications_need_no_hash_tags_while_leaders_are_killed: only `make clients` installs the applications");
+        return Ok(());
+    };
+    ["redis-py-transactions", "celery", "bullmq", "sidekiq"].into_iter().try_for_each(|name| {
+        play("applications_need_no_hash_tags_while_leaders_are_killed", Options::three_nodes(transactions::SHARDS), async |scene| {
+            let (cluster, kills) = (&mut scene.cluster, Cell::new(0));
+            transactions::found(cluster).await?;
+            cluster.spread_leaders().await?;
+            let (program, port, log) = (Path::new(&folder).join(name), cluster.ports(0).plain, cluster.folder().join("application.log"));
+            tokio::select! {
+                biased;
+                ended = run_application(&program, port, &log) => ended?,
+                ended = kill_leaders(cluster, &kills) => ended?,
+            }
+            say(format!("{name} amid {} kills: ok", kills.get()));
+            Failure::unless(kills.get() > 0, || format!("{name} has ended before the first kill"))
+        })
     })
 }
 

@@ -38,7 +38,7 @@ struct Site {
 }
 
 /// The flags for the bucket of a scenario, followed by others.
-fn bucket(ground: &Ground, more: &str) -> String {
+pub fn bucket(ground: &Ground, more: &str) -> String {
     let (endpoint, files) = (ground.proxy.endpoint(), ground.store.credentials());
     let (id, secret) = (files.access_key_id.display(), files.secret_access_key.display());
     format!("--endpoint {endpoint} --bucket {BUCKET} --access-key-id-file {id} --secret-access-key-file {secret} {more}")

@@ -1,5 +1,8 @@
 //! Transactions while leaders die: money that is moved between accounts is neither made nor lost.
 
+mod commands;
+mod under_faults;
+
 use redis::{Cmd, Value, cmd};
 use std::sync::{
     Arc,
@@ -8,7 +11,10 @@ use std::sync::{
 use std::time::Duration;
 use strata_e2e::{
     failure::Failure,
-    harness::{process::Options, wait},
+    harness::{
+        process::{Options, ProcessCluster},
+        wait,
+    },
     say::say,
     scene::play,
     workload::client::{Door, Endpoints, RedisClient},
@@ -18,6 +24,15 @@ use tokio::task::JoinSet;
 const ACCOUNTS: usize = 5;
 const EACH: i64 = 100;
 const CLIENTS: usize = 6;
+
+/// As many as a cluster has by default.
+pub const SHARDS: u16 = 16;
+
+/// Founds a cluster whose default table has `transactions: Table`.
+pub async fn found(cluster: &ProcessCluster) -> Result<(), Failure> {
+    cluster.bootstrap().await?;
+    cluster.span_shards(true).await
+}
 
 fn account(number: usize) -> String {
     format!("{{bank}}:{number}")

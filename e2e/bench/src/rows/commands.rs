@@ -7,5 +7,6 @@ pub mod keyrange;
 pub mod queue;
 pub mod rivals;
 pub mod strings;
+pub mod transactions;
 pub mod walks;
 pub mod wear;

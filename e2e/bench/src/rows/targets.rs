@@ -2,7 +2,7 @@
 
 use super::{
     archive::{slabs, tiering, worst_day},
-    commands::{collections, consumers, families, keyrange, queue, rivals, wear},
+    commands::{collections, consumers, families, keyrange, queue, rivals, transactions, wear},
     lab::{self, many_clusters, old_archive, plain_port, scale_out},
     node::{crowd, scrub, traces, write_path},
     replication::{changes, outrun, splits},
@@ -55,6 +55,9 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
         &["at most 3x the fresh time, where redis-server stays flat", "another client's SET waits at most 50 ms during a large removal"],
     ),
     (keyrange::NAME, &["a page of the large tag takes at most 3x as long as one of the small tag"]),
+    (transactions::LATENCY, &["at most 4x the median latency in one shard"]),
+    (transactions::CONTENDED, &["at least 200 a second, no error, and no client starves"]),
+    (transactions::CPU, &["at most 1.03x the baseline's CPU time"]),
     (write_path::CPU, &["at most 1.05x the baseline's CPU time"]),
     (write_path::RECEIVED, &["at most 0.25x the median latency without `acknowledge: Received`"]),
     (changes::DELAY, &["at most 200 ms at p99"]),

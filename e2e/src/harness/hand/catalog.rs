@@ -19,6 +19,12 @@ impl ProcessCluster {
         .await
     }
 
+    /// Sets `transactions` of the default table to `Table`, or back to `Slot`.
+    pub async fn span_shards(&self, is_on: bool) -> Result<(), Failure> {
+        let tables = is_on.then(String::new).into_iter().collect();
+        self.change_catalog(|catalog| (catalog.feature_level, catalog.cross_shard) = (FeatureLevel::NEWEST, tables)).await
+    }
+
     /// The newest catalog that any node has.
     pub async fn catalog(&self) -> Catalog {
         let catalogs = self.view().await.reports.into_values().filter_map(|report| Some(report.tables?.catalog));
