@@ -200,7 +200,7 @@ pub struct RestorePlan {
     pub log_bytes: i64,
     /// Ranges of the log before the target time that are missing from the archive. Each entry describes one gap.
     pub gaps: Vec<String>,
-    /// The archives of the shards end at different times. In a table with `transactions: Table`, a transaction from this interval may be
+    /// In a table with `transactions: Table`, the archives of the shards end at different times. A transaction from this interval may be
     /// restored in only some of its shards. The target `Consistent` ends before it. Absent if there is no such interval.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub torn: Option<TornInterval>,

@@ -3333,6 +3333,13 @@ spec:
                           description: 'Whether the table''s rows move, as in `spec.tiering.rows`, which does not apply to it. `spec.tiering.coldAfter` does. Default: false.'
                           type: boolean
                       type: object
+                    transactions:
+                      description: Which keys one transaction, script or command may combine.
+                      enum:
+                      - Slot
+                      - Table
+                      nullable: true
+                      type: string
                   required:
                   - name
                   type: object
@@ -3435,6 +3442,13 @@ spec:
                 minimum: 1.0
                 nullable: true
                 type: integer
+              transactions:
+                description: Which keys one transaction, script or command may combine.
+                enum:
+                - Slot
+                - Table
+                nullable: true
+                type: string
               update:
                 default:
                   leaderDrainTimeout: 60s
@@ -3492,6 +3506,9 @@ spec:
             - fieldPath: .tables
               message: 'spec.tables[].replicationFactor must be odd and at most spec.nodes: choose 1, 3 or 5, or raise spec.nodes'
               rule: self.tables.all(t, t.state == 'Dropped' || !has(t.replicationFactor) || (t.replicationFactor % 2 == 1 && t.replicationFactor <= self.nodes))
+            - fieldPath: .featureLevel
+              message: 'transactions: Table needs feature level 12: raise spec.featureLevel, or remove the setting'
+              rule: '!has(self.featureLevel) || self.featureLevel >= 12 || !((has(self.transactions) && self.transactions == ''Table'') || self.tables.exists(t, t.state != ''Dropped'' && has(t.transactions) && t.transactions == ''Table''))'
             - fieldPath: .tiering
               message: 'spec.tiering needs a bucket: add spec.archive, or remove spec.tiering'
               rule: '!has(self.tiering) || has(self.archive)'
@@ -4043,6 +4060,22 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  torn:
+                    description: 'The restore that began this incarnation may have brought back a transaction from this interval in only some of its shards. Absent if there is no such interval, or if no table had `transactions: Table` then.'
+                    nullable: true
+                    properties:
+                      from:
+                        description: The newest time that all shards reach.
+                        format: date-time
+                        type: string
+                      to:
+                        description: The time of the last write that is restored.
+                        format: date-time
+                        type: string
+                    required:
+                    - from
+                    - to
+                    type: object
                 type: object
               restore:
                 description: Progress of a restore, while one is running.

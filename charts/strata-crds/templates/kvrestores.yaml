@@ -128,11 +128,12 @@ spec:
                     type: string
                   type:
                     default: Latest
-                    description: 'Whether to restore the latest state, a named backup, or the state at a given time. Default: Latest.'
+                    description: '`Latest` restores all that the bucket has of each shard. `Consistent` ends at the newest time that all shards reach, so no transaction across shards is torn. `Backup` restores a named backup, and `Time` the state at a given time. Default: Latest.'
                     enum:
                     - Latest
                     - Backup
                     - Time
+                    - Consistent
                     type: string
                 type: object
                 x-kubernetes-validations:
@@ -298,6 +299,22 @@ spec:
                     description: Number of shards.
                     format: int32
                     type: integer
+                  torn:
+                    description: 'The archives of the shards end at different times. In a table with `transactions: Table`, a transaction from this interval may be restored in only some of its shards. The target `Consistent` ends before it. Absent if there is no such interval.'
+                    nullable: true
+                    properties:
+                      from:
+                        description: The newest time that all shards reach.
+                        format: date-time
+                        type: string
+                      to:
+                        description: The time of the last write that is restored.
+                        format: date-time
+                        type: string
+                    required:
+                    - from
+                    - to
+                    type: object
                 type: object
               problem:
                 description: Why the restore is waiting, or why it failed.

@@ -232,7 +232,7 @@ pub struct RecoveryStatus {
     /// Ranges of the log that are missing from the bucket. Each entry describes one gap.
     pub gaps: Vec<String>,
     /// The restore that began this incarnation may have brought back a transaction from this interval in only some of its shards. Absent
-    /// if there is no such interval, or if no table had `transactions: Table` then.
+    /// if there is no such interval.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub torn: Option<crate::TornInterval>,
 }

@@ -411,8 +411,7 @@ fn restore(seen: &Observation, decision: &mut Decision, chosen: &Chosen) {
     plan.retire = if source.is_own { found.others.iter().map(ToString::to_string).collect() } else { Vec::new() };
     plan.restore = source.restore.clone();
     plan.gaps = gaps(&found.shards);
-    let mut scopes = seen.cluster.spec.tables.iter().map(|table| table.transactions).chain([seen.cluster.spec.transactions]);
-    plan.torn = origin::torn(found).filter(|_| scopes.any(|scope| scope == Some(strata_crds::Transactions::Table)));
+    plan.torn = origin::torn(found);
     let taken = plan.document.iter().chain(&plan.members).chain(&plan.gaps).map(String::len).sum::<usize>();
     plan.outline = Some(found.outline.clone()).filter(|outline| taken + outline.len() <= OUTLINED_STATE_BYTES_MAX);
     decision.status.phase = ClusterPhase::Restoring;

@@ -295,17 +295,18 @@ fn the_plan_of_a_cluster_that_was_never_written_has_no_time() {
 }
 
 #[test]
-fn a_plan_names_where_transactions_may_be_torn_and_the_consistent_target_ends_before() {
-    let planned = |target: &str, level: strata_base::FeatureLevel| {
+fn a_plan_names_where_transactions_may_be_torn() {
+    let planned = |target: &str, change: &dyn Fn(&mut strata_founding::PlannedRestore)| {
         let (fact, Inquiry::Found(found)) = asked("Plan", target, "") else { panic!("the bucket answers") };
         let mut found = (*found).clone();
-        found.plan.iter_mut().flatten().for_each(|plan| plan.feature_level = level);
+        found.plan.iter_mut().flatten().for_each(change);
         restore::decide(at(1), &fact, &StoreFact::default(), Some(&Inquiry::Found(Arc::new(found))), None)
     };
-    let torn = |level| planned("{type: Latest}", level).plan.and_then(|plan| plan.torn).map(|torn| (torn.from, torn.to));
-    assert_eq!(torn(strata_base::FeatureLevel::SLABS), None);
-    assert_eq!(torn(strata_base::FeatureLevel::TRANSACTIONS), Some((time_of_millis(0), time_of_millis(10_000))));
-    let problem = planned("{type: Consistent}", strata_base::FeatureLevel::TRANSACTIONS).problem.expect("one shard has no log");
+    let torn = |status: strata_crds::KVRestoreStatus| status.plan.expect("the bucket was read").torn.map(|torn| (torn.from, torn.to));
+    assert_eq!(torn(planned("{type: Consistent}", &|_| {})), None);
+    let interval = torn(planned("{type: Latest}", &|plan| plan.common_end = Hlc::from_millis(4_500)));
+    assert_eq!(interval, Some((time_of_millis(4_000), time_of_millis(10_000))));
+    let problem = planned("{type: Consistent}", &|plan| plan.last_write = Hlc::ZERO).problem.expect("it would be empty");
     assert!(problem.class == ErrorClass::TargetTooEarly && problem.message.ends_with("choose the target Latest"), "{problem:?}");
 }
 

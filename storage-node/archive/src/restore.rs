@@ -55,7 +55,7 @@ use strata_base::{FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, TableId,
 pub enum Target {
     /// All that the bucket has.
     Latest,
-    /// The newest moment that the logs of all shards reach. No transaction across shards is torn there. Only a [`Planner`] can find it.
+    /// The newest state in which no transaction across shards is torn: that of [`Plan::common_end`]. Only a [`Planner`] can find it.
     Consistent,
     /// Every write up to this moment, in milliseconds since the Unix epoch, and none after it.
     Time(u64),
@@ -197,7 +197,8 @@ pub struct Plan {
     pub feature_level: FeatureLevel,
     /// The archive reaches at least this far. If that is before the target, it ends here.
     pub end: Hlc,
-    /// The log of every shard reaches at least this far. A transaction across shards with a later entry may be torn. An [`Outline`] leaves it at zero.
+    /// The log of every shard whose table has transactions across shards reaches at least this far. One with a later entry may be torn.
+    /// It is [`Hlc::MAX`] if none can be, and in a plan from an [`Outline`].
     pub common_end: Hlc,
 }
 
@@ -409,7 +410,11 @@ pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) 
         let scope = shard::Scope { survey, target: &target, options, heads, past: &past, shard };
         match scope.plan(table, slots)? {
             Ok(shard) => {
-                common_end = common_end.min(if shard.gap.is_some() { shard.cut.hlc } else { scope.end() });
+                // A backup waits until all shards have reached its moment.
+                let is_reached = shard.gap.is_none() && matches!(target, Target::Backup { .. });
+                if !is_reached && tables.iter().any(|described| described.table == table && described.spans_shards()) {
+                    common_end = common_end.min(if shard.gap.is_some() { shard.cut.hlc } else { scope.end() });
+                }
                 shards.push(shard);
             }
             Err(places) => need.extend(places),
@@ -417,7 +422,7 @@ pub fn plan(survey: &Survey, target: &Target, options: &Options, heads: &Heads) 
         end = end.max(scope.end());
     }
     shards.sort_by_key(|shard| shard.shard);
-    let plan = Plan { parent, shards, tables, feature_level, end, common_end: common_end.min(end) };
+    let plan = Plan { parent, shards, tables, feature_level, end, common_end };
     Ok(if need.is_empty() { Planned::Plan(plan) } else { Planned::Need(need) })
 }
 

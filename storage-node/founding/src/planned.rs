@@ -90,10 +90,9 @@ impl PlannedRestore {
         }
     }
 
-    /// From when until when a transaction across shards may be restored in part. None if all shards end at one moment.
+    /// From when until when a transaction across shards may be restored in part. None if none can be.
     pub fn torn(&self) -> Option<(Hlc, Hlc)> {
-        let may_tear = self.feature_level >= FeatureLevel::TRANSACTIONS && self.common_end < self.last_write;
-        may_tear.then_some((self.common_end, self.last_write))
+        (self.common_end < self.last_write).then_some((self.common_end, self.last_write))
     }
 
     /// The slots of a table's shards. The error is a sentence: this build does not divide a table that way.

@@ -527,8 +527,10 @@ impl Call {
         };
         let before = view.savepoint();
         let reply = match evaluate(&self.arguments, view) {
-            // Each call of a script or a transaction looks ahead by itself.
-            Err(Failure::Read(ReadError::Frozen(first))) if !self.has_calls() && first.iter().all(Wanted::is_lookup) => {
+            // Each call of a script or a transaction looks ahead by itself, and so does a mirror's batch.
+            Err(Failure::Read(ReadError::Frozen(first)))
+                if !self.has_calls() && self.spec.name != "mirror|apply" && first.iter().all(Wanted::is_lookup) =>
+            {
                 return Err(view.look_ahead(before, first, |view| evaluate(&self.arguments, view)));
             }
             result => result?,

@@ -367,7 +367,8 @@ impl<'a> View<'a> {
         let max = self.facts.script_steps_max.min(limits::SCRIPT_STEPS_MAX);
         let steps = max.saturating_sub(self.script_steps);
         let Facts { script_clock: clock, is_prefetch, node, .. } = self.facts;
-        scripts::ScriptBudget { steps, clock, is_brief: max < limits::SCRIPT_STEPS_MAX, is_prefetch, node: node.map(|(node, _)| node) }
+        let (is_brief, is_coordinated) = (max < limits::SCRIPT_STEPS_MAX, matches!(self.reach, scripts::Reach::Table(_)));
+        scripts::ScriptBudget { steps, clock, is_brief, is_prefetch, is_coordinated, node: node.map(|(node, _)| node) }
     }
 
     /// How far the shard's log is archived; none where the cluster has no archive.

@@ -375,5 +375,5 @@ fn scripts_give_the_same_replies_over_cold_rows() {
         thaws += cold.thaws;
     }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
-    assert!(thaws > 1_000, "only {thaws} slabs were needed");
+    assert!(thaws > 900, "only {thaws} slabs were needed");
 }

@@ -283,7 +283,7 @@ fn plan() -> Plan {
         shards: vec![shard],
         tables: vec![TableDocument::default()],
         feature_level: FeatureLevel::NEWEST,
-        common_end: Hlc::ZERO,
+        common_end: Hlc::MAX,
         end: hlc,
     }
 }

@@ -111,9 +111,14 @@ impl TransactionChecker {
 fn check_standby(tablet: &Arc<dyn Tablet>, cut: Hlc) -> Result<(), String> {
     let (reader, mut overlay, mut kept) = (TabletReader(tablet.clone()), Overlay::default(), rows_of(&**tablet).len());
     let holds = Holds::load(&reader).map_err(|error| error.to_string())?;
+    let settle = |view: &mut View<'_>, stream: u64, role: StreamRole| {
+        let wanted = role::Wanted { stream, catalog_version: 1, role: Some(role), cut: Some(cut) };
+        role::settle(view, &wanted).map_err(|failure| format!("it cannot become a {role:?}: {failure:?}"))
+    };
+    // The source of a standby has a stream, which most runs lack.
+    settle(&mut View::new(&reader, &mut overlay, cut), 1, StreamRole::Primary)?;
     let mut view = View::new(&reader, &mut overlay, cut).with_holds(&holds);
-    let wanted = role::Wanted { stream: u64::MAX, catalog_version: 1, role: Some(StreamRole::Standby), cut: Some(cut) };
-    role::settle(&mut view, &wanted).map_err(|failure| format!("it cannot become a standby: {failure:?}"))?;
+    settle(&mut view, 2, StreamRole::Standby)?;
     let is_discarded = |effect: &&Effect| matches!(effect, Effect::Delete { key, .. } if RowKind::split_key(key).is_some());
     kept -= view.finish().effects.iter().filter(is_discarded).count();
     if kept == 0 { Ok(()) } else { Err(format!("as a standby it keeps {kept} rows of transactions")) }

@@ -99,7 +99,7 @@ impl Outline {
     pub(super) async fn read_plan(self, client: &Client, here: &Place) -> Option<Plan> {
         let shards = join_all(self.shards.into_iter().map(|shard| shard.read_plan(client, here))).await;
         let (parent, shards) = (self.parent.read_in(here), shards.into_iter().collect::<Option<_>>()?);
-        Some(Plan { parent, shards, tables: self.tables, feature_level: self.feature_level, end: self.end, common_end: Hlc::ZERO })
+        Some(Plan { parent, shards, tables: self.tables, feature_level: self.feature_level, end: self.end, common_end: Hlc::MAX })
     }
 }
 

@@ -58,12 +58,13 @@ impl Planner {
 
 /// Plans from a survey that holds only the lineage so far.
 pub(crate) async fn read_and_plan(client: &Client, lineage: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {
-    if *target != Target::Consistent {
-        return plan_until_stable(client, lineage, target, options).await;
+    let is_consistent = *target == Target::Consistent;
+    let plan = plan_until_stable(client, lineage.clone(), if is_consistent { &Target::Latest } else { target }, options).await?;
+    if !is_consistent || plan.common_end >= plan.last_write() {
+        return Ok(plan);
     }
-    let latest = plan_until_stable(client, lineage.clone(), &Target::Latest, &Options { omits_files: true, ..options.clone() }).await?;
     // A shard may have had further entries in the millisecond of its last one.
-    plan_until_stable(client, lineage, &Target::Time(latest.common_end.millis().saturating_sub(1)), options).await
+    plan_until_stable(client, lineage, &Target::Time(plan.common_end.millis().saturating_sub(1)), options).await
 }
 
 async fn plan_until_stable(client: &Client, mut lineage: Survey, target: &Target, options: &Options) -> Result<Plan, PlanError> {

@@ -116,6 +116,13 @@ fn the_consistent_target_ends_where_the_shard_that_lags_does() {
         let plan = world.plan(target, Options::default()).0.expect("it can be restored");
         (Vec::from_iter(plan.shards.iter().map(|shard| shard.cut.index)), plan.common_end < plan.last_write())
     };
+    assert_eq!([Target::Latest, Target::Consistent].map(ends), [(vec![30, 12], false), (vec![30, 12], false)], "nothing can be torn");
+    world.bucket.tamper(&layout().key(Name::Cluster(IncarnationId(1), 0)), |bytes| {
+        use crate::format::documents::{ClusterDocument, Document};
+        let mut document = ClusterDocument::decode(&bytes?).ok()?;
+        document.tables[0].set_spans_shards(true);
+        Some(document.encode())
+    });
     assert_eq!(ends(Target::Latest), (vec![30, 12], true));
     assert_eq!(ends(Target::Time(20_500)), (vec![20, 12], true));
     assert_eq!(ends(Target::Time(9_500)), (vec![9, 9], false));

@@ -39,7 +39,7 @@ pub(crate) fn archive(uid: &str) -> Finding {
     let shard = |(id, (table, slots))| ShardCut { shard: ShardId(id), table, slots, cut, gap: None, file_bytes: 0 };
     let place = Place { store: "http://store".into(), bucket: "bucket".into() };
     let plan = PlannedRestore {
-        common_end: Hlc::ZERO,
+        common_end: Hlc::MAX,
         parent: ParentReference { place, path: Layout::new(PATH).expect("it is a path"), incarnation: PARENT },
         shards: (1..).zip(ranges).map(shard).collect(),
         tables: vec![TableDocument::default(), TableDocument { table: TableId(4), name: "jobs".into(), ..TableDocument::default() }],

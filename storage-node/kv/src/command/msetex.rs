@@ -6,14 +6,7 @@ use super::{
     Further, Keys, Run, Spec, Split,
     set::{self, Condition, TimeToLive},
 };
-use crate::{
-    ErrorReply, Failure, Reply, View,
-    protocol::number,
-    view::{
-        check_key,
-        notifications::{Class, EXPIRE},
-    },
-};
+use crate::{ErrorReply, Failure, Reply, View, protocol::number, view::check_key};
 use bytes::Bytes;
 
 /// The row of MSETEX.
@@ -51,10 +44,13 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         };
         set::put_until(key, value, expire_ms, view)?;
     }
-    if until.is_some_and(|until| until > view.now_ms()) {
-        view.notice_as(&[("set", Class::String), EXPIRE]);
-    }
     Ok(Reply::from_bool(true))
+}
+
+/// Whether a call gives its keys an expire time.
+pub(super) fn expires(arguments: &[Bytes]) -> bool {
+    let options = split_pairs(arguments).ok().and_then(|(_, words)| set::parse_options(words).ok());
+    options.is_some_and(|options| !matches!(options.time_to_live, None | Some(TimeToLive::Keep)))
 }
 
 /// The keys with their values, and the options after them.

@@ -43,6 +43,12 @@ impl Call {
             _ => self,
         }
     }
+
+    /// Whether its reply may depend on [that](Call::with_script_order).
+    pub(crate) fn needs_script_order(&self) -> bool {
+        let is_in_script = std::ptr::eq(self.spec, &IN_SCRIPT) || std::ptr::eq(self.spec, &READ_ONLY_IN_SCRIPT);
+        is_in_script && self.arguments.iter().any(|word| word.eq_ignore_ascii_case(b"by"))
+    }
 }
 
 /// By what elements are sorted.

@@ -41,6 +41,7 @@ mod dependent;
 mod participant;
 mod plan;
 pub mod pops;
+mod scratch;
 mod transaction;
 mod waiters;
 pub(crate) mod wire;
@@ -49,9 +50,10 @@ pub use call_by_call::{Ask, Ended, run};
 pub use coordinator::{Coordinator, Manner, Next, Outcome, Verdict};
 pub use participant::{CLOCK_BEHIND, evaluate};
 pub use plan::Plan;
+pub use scratch::Reserve;
 pub use transaction::Transaction;
 pub use waiters::{Claim, Place, Waiters};
-pub use wire::{FirstHold, StepKind, after_of, needs_quorum, stamped};
+pub use wire::{FirstHold, HOLD_OF_SCRIPT, StepKind, after_of, needs_quorum, renewal_of, stamped};
 
 use crate::{
     Reply,

@@ -81,7 +81,7 @@ pub fn settle(view: &mut View<'_>, wanted: &Wanted) -> Result<State, Failure> {
         return Ok(old);
     }
     let next = wanted.next(old, view.hlc(), view.is_empty());
-    let is_restored = old.stream != next.stream;
+    let is_restored = old.stream != next.stream && old.role != Role::Off;
     if is_restored && next.role == Role::Standby {
         // The stream brings their effects.
         let rows = view.holds().row_keys().filter(|_| !planted(Mistake::StandbyResolvesIntents));

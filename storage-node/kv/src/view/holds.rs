@@ -189,7 +189,7 @@ impl Holds {
         self.bytes
     }
 
-    /// Bounds that size. One hold may exceed it, if it is alone.
+    /// Bounds that size. The largest hold does not count, so it neither waits for small ones nor keeps them out.
     pub fn set_memory_share(&mut self, bytes: usize) {
         self.share_bytes = Some(bytes);
     }
@@ -238,9 +238,11 @@ impl Holds {
 
     /// Whether a transaction may have a hold of this size, in place of any that it has.
     pub(crate) fn has_room_for(&self, id: TransactionId, bytes: usize) -> bool {
-        let (own_count, own_bytes) = self.get(id).map_or((0, 0), |own| (1, own.bytes));
-        let (others, bytes_max) = (self.holds.len() - own_count, self.share_bytes.unwrap_or(usize::MAX).min(limits::HELD_BYTES_MAX));
-        others == 0 || (others < limits::HOLDS_MAX.into() && self.bytes - own_bytes + bytes <= bytes_max)
+        let others = || self.holds.iter().filter(|(other, _)| **other != id).map(|(_, (hold, _))| hold.bytes);
+        let (own, bytes_max) = (self.get(id), self.share_bytes.unwrap_or(usize::MAX).min(limits::HELD_BYTES_MAX));
+        let total = self.bytes - own.map_or(0, |own| own.bytes) + bytes;
+        let fits = total <= bytes_max || total - others().fold(bytes, usize::max) <= bytes_max;
+        fits && self.holds.len() - usize::from(own.is_some()) < limits::HOLDS_MAX.into()
     }
 
     /// The lowest number that no row of a kind has.

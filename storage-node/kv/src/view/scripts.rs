@@ -12,8 +12,9 @@ use std::{
 };
 use strata_lua::{CpuClock, Memory};
 
-/// Evaluates the words of a call in a database, wherever its keys lie. A [`Failure::Read`] ends the script.
-pub(crate) type Remote<'a> = dyn Fn(u8, Vec<Bytes>) -> Result<Reply, Failure> + 'a;
+/// Evaluates the words of a call in a database, wherever its keys lie. The flag says that it may add data where only scripts have room.
+/// A [`Failure::Read`] ends the script.
+pub(crate) type Remote<'a> = dyn Fn(u8, Vec<Bytes>, bool) -> Result<Reply, Failure> + 'a;
 
 /// Which keys the scripts of a command may use.
 #[derive(Clone, Copy, Default)]
@@ -38,6 +39,11 @@ pub enum Need {
     Any,
     /// A large one.
     Large,
+    /// For a script that runs across shards. It waits for shards, so no script of a shard may wait for its allowance.
+    Coordinated {
+        /// Whether a small one was too little.
+        is_large: bool,
+    },
 }
 
 /// The right to use some memory, until this is dropped.
@@ -58,6 +64,7 @@ pub(crate) struct ScriptBudget {
     pub clock: Option<CpuClock>,
     pub is_brief: bool,
     pub is_prefetch: bool,
+    pub is_coordinated: bool,
     pub node: Option<&'static dyn LocalNode>,
 }
 

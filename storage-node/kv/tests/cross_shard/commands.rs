@@ -43,6 +43,8 @@ struct Table {
     attempts: u128,
     /// So many milliseconds pass before each request.
     latency_ms: u64,
+    /// What its coordinators may have.
+    memory_bytes: Option<usize>,
 }
 
 impl Table {
@@ -100,9 +102,11 @@ impl Table {
             return Ok(coordinator.commit(whole.reply_of(replies)));
         }
         let (mut open, facts, before) = (Ok(coordinator), Facts { level: FeatureLevel::NEWEST, ..Facts::default() }, whole.clone());
-        let ended = cross_shard::run(&before, Hlc::from_millis(1_000_000), facts, &mut |part| {
+        let memory_bytes = self.memory_bytes.unwrap_or(usize::MAX);
+        let reserve = |bytes: usize| if bytes <= memory_bytes { Ok(()) } else { Err(strata_kv::ErrorReply::fixed("OOM short")) };
+        let ended = cross_shard::run(&before, Hlc::from_millis(1_000_000), facts, &reserve, &mut |part| {
             let coordinator = std::mem::replace(&mut open, Err(Verdict::Unknown)).expect("nothing is asked after the end");
-            let followed = self.follow(coordinator.go_on(plan(&part))).inspect_err(|_| whole.declare(&part));
+            let followed = self.follow(coordinator.go_on(plan(&part))).inspect_err(|_| _ = whole.declare(&part));
             let replies = followed.as_ref().ok().map(|(_, replies)| replies.clone());
             open = followed.map(|(coordinator, _)| coordinator);
             replies
@@ -182,6 +186,29 @@ fn strings_combine_as_in_one_slot() {
     check_as_in_one_slot(&data, &[&renames[..], &copies, &sets, &bits, &["LCS $0 $1", "LCS $0 $1 IDX"]].concat());
     let sketches = ["PFCOUNT $0 $1 $2", "PFMERGE $2 $0 $1", "PFMERGE $0 $1", "PFCOUNT $0 $4"];
     check_as_in_one_slot(&["PFADD $0 a b c", "PFADD $1 c d", "SET $4 text"], &sketches);
+}
+
+#[test]
+fn a_coordinator_that_lacks_memory_for_its_copies_changes_nothing() {
+    let mut table = Table { memory_bytes: Some(200_000), ..Table::sharded() };
+    let members = |count: usize| (0..count).map(|number| format!(" m{number}")).collect::<String>();
+    table.ask(&format!("SADD $0{}", members(2_000)));
+    table.ask(&format!("SADD $1{}", members(10)));
+    assert_eq!(table.ask("SUNIONSTORE $2 $1 $3"), "Integer(10)");
+    for line in ["SUNIONSTORE $2 $0 $1", "EVAL \"redis.pcall('sunionstore', unpack(KEYS)) return 1\" 3 $2 $0 $1"] {
+        assert!(table.ask(line).contains("OOM short"), "{line}");
+        assert_eq!(table.ask("SCARD $2"), "Integer(10)");
+    }
+}
+
+#[test]
+fn a_script_sorts_a_set_as_in_one_slot() {
+    let script = "EVAL \"redis.call('get', KEYS[2]) return redis.call('sort', KEYS[1], 'by', 'nosort')\" 2 $0 $1";
+    let [expected, found] = [Table::of(&[SlotRange::ONE]), Table::sharded()].map(|mut table| {
+        table.ask("SADD $0 e b d a c f h g");
+        table.ask(script)
+    });
+    assert_eq!(found, expected);
 }
 
 #[test]

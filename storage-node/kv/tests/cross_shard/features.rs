@@ -6,7 +6,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::sync::Arc;
-use strata_base::{FeatureLevel, Hlc};
+use strata_base::{FeatureLevel, Hlc, StreamRole};
 use strata_kv::{
     Evaluation, Facts, Failure, Overlay, ReadError, Reply, View,
     command::Call,
@@ -15,7 +15,7 @@ use strata_kv::{
     limits,
     testing::TieredShard,
     upkeep::{
-        expiry,
+        expiry, role,
         tiering::{self, Search, SlabLayout},
     },
     view::{
@@ -171,7 +171,7 @@ fn a_script_holds_the_keys_that_it_computes_and_cannot_scan() {
     let mut leader = Leader::with(&[]);
     let (_, replies) =
         leader.hold(1, &["EVAL return(redis.call('incr',KEYS[1]..'x')) 1 {a}", "EVAL return(redis.call('keyrange',KEYS[1])) 1 {a}"]);
-    assert!(matches!(&replies[..], [Reply::Integer(1), Reply::Error(error)] if error.text().contains("across shards")), "{replies:?}");
+    assert!(matches!(&replies[..], [Reply::Integer(1), Reply::Error(error)] if error.text().contains("cannot span shards")), "{replies:?}");
     assert_eq!(leader.ask("GET {a}x"), held("{a}x"));
 }
 
@@ -251,6 +251,44 @@ fn a_part_is_bounded_and_so_is_the_number_of_holds() {
     assert!(matches!(&refused, Err(Failure::Reply(error)) if error.text().contains("split it")), "{refused:?}");
     (0..limits::HOLDS_MAX).for_each(|id| drop(leader.hold(id.into(), &["GET a"])));
     assert_eq!(leader.try_hold(5_000, transaction(None, &["GET a"])), Ok(Answer::Conflict));
+}
+
+#[test]
+fn one_large_hold_neither_waits_for_small_ones_nor_keeps_them_out() {
+    let mut leader = Leader::with(&[]);
+    leader.holds.set_memory_share(5_000);
+    let large = |key: &str| format!("SET {key} {}", "v".repeat(10_000));
+    leader.hold(1, &["SET a 1"]);
+    leader.hold(2, &[&large("b")]);
+    leader.hold(3, &["SET c 1"]);
+    assert_eq!(leader.try_hold(4, transaction(None, &[large("d")])), Ok(Answer::Conflict));
+}
+
+/// Gives the shard a role in the stream with this id.
+fn take_role(leader: &mut Leader, stream: u64, role: StreamRole) -> Result<(), Failure> {
+    leader.shard.facts.may_stream = true;
+    leader.run(|view| role::settle(view, &role::Wanted { stream, catalog_version: 1, role: Some(role), cut: None })).map(drop)
+}
+
+#[test]
+fn only_a_clone_of_a_primary_discards_its_intents_to_become_a_standby() {
+    let mut live = Leader::with(&[]);
+    live.prepare(&["SET a 1"]);
+    assert_eq!(take_role(&mut live, 2, StreamRole::Standby), Err(ReadError::Held(None).into()));
+
+    let mut clone = Leader::with(&[]);
+    assert_eq!(take_role(&mut clone, 1, StreamRole::Primary), Ok(()));
+    clone.prepare(&["SET a 1"]);
+    assert_eq!(take_role(&mut clone, 1, StreamRole::Standby), Err(ReadError::Held(None).into()));
+    assert_eq!(take_role(&mut clone, 2, StreamRole::Standby), Ok(()));
+    assert!(!Holds::load(&clone.shard.tablet).expect("a map is always readable").has_rows());
+}
+
+#[test]
+fn a_standby_refuses_the_whole_transaction_and_not_only_its_own_writes() {
+    let mut leader = Leader::with(&[]);
+    assert_eq!(take_role(&mut leader, 1, StreamRole::Standby), Ok(()));
+    assert_eq!(leader.try_hold(1, transaction(None, &["GET a", "SET b 1"])), Err(strata_kv::ErrorReply::STANDBY.into()));
 }
 
 #[test]

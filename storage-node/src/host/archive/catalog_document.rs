@@ -35,6 +35,10 @@ pub(crate) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: 
     let now_ms = now_ms.max(document.tables_changed_ms(u64::MAX) + 1);
     for described in document.tables.iter_mut().filter(|table| table.lifetime.until_ms.is_none()) {
         let table = catalog.table(described.table);
+        // Until the first shard has a catalog, the document knows better.
+        if catalog.version > 0 {
+            described.set_spans_shards(catalog.spans_shards(described.table));
+        }
         if let Some(Table { state: TableState::Serving, load, .. }) = table {
             described.lifetime.since_ms.get_or_insert(now_ms);
             described.settings.extend(load.iter().map(|load| (LOAD.to_owned(), serde_json::json!(load))));

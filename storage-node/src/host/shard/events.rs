@@ -5,10 +5,10 @@ use super::{
     lifecycle::{damage, divergence, split_child},
     read::{barrier::Reading, disk::DiskReadReturn, log},
     replica::Replica,
-    write::{durability, queue::Queued, trim},
+    write::{durability, holds, queue::Queued, trim},
 };
 use crate::{
-    host::{Command, Event, FilesDone, NotDone, PeerMessage, command::is_routed_to},
+    host::{Command, Event, FilesDone, NotDone, Outcome, PeerMessage, command::is_routed_to},
     limits,
 };
 use std::sync::{Arc, atomic::Ordering};
@@ -17,7 +17,7 @@ use strata_base::{ShardId, StoreId};
 use strata_engine::tablet::{Tablet, TabletDigest};
 use strata_kv::{
     command::Run,
-    connection::{changes, consumer},
+    connection::{changes, consumer, cross_shard},
 };
 use strata_raft_group::Place;
 
@@ -113,6 +113,10 @@ impl<T> ShardTurn<'_, T> {
         if consumer::is_for_host(&command.call) {
             log::on_call(replica, &mut self.cx, command);
             return self.cx.touch(shard);
+        }
+        if let Some(renewal) = cross_shard::renewal_of(&command.call) {
+            holds::apply(replica, renewal, &[], self.cx.env.now.monotonic_ms);
+            return self.cx.env.done(command.token, Outcome::Reply(cross_shard::Answer::Noted.into_reply()));
         }
         // Only the queue hands out the tickets of WATCH.
         let is_plain_read =

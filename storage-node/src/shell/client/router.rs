@@ -116,7 +116,7 @@ impl Router {
     pub fn new(node: Arc<NodeView>, peers: Peers) -> Router {
         let host = node.host.clone();
         let mut rng = fastrand::Rng::with_seed(host.store.0 ^ host.clock.now().wall_ms);
-        let (random, threads) = (rng.u32(..), Arc::new(cross_shard::Threads::new(rng.u64(..) ^ host.clock.micros())));
+        let (random, threads) = (rng.u32(..), Arc::new(cross_shard::Threads::new(rng.u64(..) ^ host.clock.micros(), &host.memory)));
         let cursors = Arc::new(cursors::Cursors::new(&host.memory));
         let rounds = Arc::new(Mutex::new(coverage::Rounds::new(random)));
         let windows = Arc::new(ReplyWindows::new(std::thread::available_parallelism().map_or(1, |cores| cores.get())));
@@ -357,13 +357,16 @@ impl Router {
             if let (NotDone::Memory { needed_bytes }, Some(memory)) = (why, &mut memory) {
                 // A blocked command would keep its part of the window for seconds.
                 let window = leader.filter(|to| *to != self.host.store && call.patience().is_none()).map(|to| self.windows.of(to));
-                let window = window.as_deref();
-                if let Some(Err(error)) = Box::pin(self.unless_withdrawn(attempts.is_uncertain(), memory.wait(needed_bytes, window))).await
-                {
-                    return Some(if attempts.is_uncertain() { attempts.give_up(why) } else { Outcome::Reply(Reply::Error(error)) });
+                let wait = Box::pin(self.unless_withdrawn(attempts.is_uncertain(), memory.wait(needed_bytes, window.as_deref())));
+                // Others wait for the keys that a step's transaction holds meanwhile.
+                let is_step = matches!(call.spec.run, Run::Step(_));
+                match if is_step { timeout_at(deadline + cross_shard::PATIENCE, wait).await } else { Ok(wait.await) } {
+                    Ok(Some(Err(error))) if !attempts.is_uncertain() => return Some(Outcome::Reply(Reply::Error(error))),
+                    Ok(Some(Err(_))) | Err(_) => return Some(attempts.give_up(why)),
+                    Ok(_) if is_step => {}
+                    // That wait has a deadline of its own.
+                    Ok(_) => deadline = command_deadline(),
                 }
-                // That wait has a deadline of its own.
-                deadline = command_deadline();
                 continue;
             }
             if deadline::has_come(deadline) {
@@ -381,7 +384,7 @@ impl Router {
         // A reader of the change stream asks many times for one reply, and has its own reservation.
         let room = if strata_kv::connection::consumer::is_for_host(call) { ReplyRoom::default() } else { self.room() };
         // What waits is not to be given to a client that went away.
-        let interest = call.patience().map(|_| (Abandoned(room.clone()), token.withdrawable()));
+        let interest = call.is_for_blocked_client().then(|| (Abandoned(room.clone()), token.withdrawable()));
         let command = Command {
             shard,
             slots: Some(target.slots),

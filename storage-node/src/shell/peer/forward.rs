@@ -390,7 +390,7 @@ impl Served {
                 Err(error) => Outcome::Reply(Reply::Error(error)),
                 Ok(call) => {
                     // Such a command is the only one of its batch, and so of its room.
-                    self.waiting.extend(call.patience().map(|_| (request.id, Abandoned(room.clone()))));
+                    self.waiting.extend(call.is_for_blocked_client().then(|| (request.id, Abandoned(room.clone()))));
                     let (shard, room, is_beside_queue) = (ShardId(request.shard), room.clone(), request.is_beside_queue);
                     let (slots, tag) = (request.slots.and_then(wire::slots_from_wire), request.tag.map(wire::tag_from_wire));
                     let command = Command { shard, slots, call: call.into(), tag, is_beside_queue, grant: None, room, token };

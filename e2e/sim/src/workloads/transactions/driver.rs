@@ -144,7 +144,7 @@ impl Driver {
             Verdict::Aborted(Reply::Error(error)) if error == CLOCK_BEHIND => {}
             verdict => return Some(verdict),
         }
-        self.parts.last().into_iter().for_each(|part| transaction.declare(part));
+        self.parts.last().into_iter().for_each(|part| _ = transaction.declare(part));
         self.asleep_until = cx.now() + cx.rng.transactions.u64(..20 * MILLI);
         (cx.now() >= self.deadline).then_some(Verdict::Retry(transaction.manner))
     }
@@ -158,7 +158,7 @@ impl Driver {
         self.replies.push(replies);
         let (mut known, mut asked) = (self.replies[1..].iter().cloned(), None);
         let (hlc, facts) = (Hlc::from_millis(EPOCH_MILLIS), Facts { level: FeatureLevel::NEWEST, ..Facts::default() });
-        let ended = cross_shard::run(transaction, hlc, facts, &mut |part| {
+        let ended = cross_shard::run(transaction, hlc, facts, &|_| Ok(()), &mut |part| {
             asked = Some(part);
             known.next()
         });

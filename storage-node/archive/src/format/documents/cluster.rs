@@ -196,6 +196,22 @@ pub struct TableDocument {
     pub lifetime: Lifetime,
 }
 
+/// The setting of a table that is there while its transactions may span shards.
+const TRANSACTIONS: &str = "transactions";
+
+impl TableDocument {
+    /// Whether its transactions may span shards, so that a restore can tear them.
+    pub fn spans_shards(&self) -> bool {
+        self.settings.contains_key(TRANSACTIONS)
+    }
+
+    /// Records that.
+    pub fn set_spans_shards(&mut self, spans_shards: bool) {
+        self.settings.remove(TRANSACTIONS);
+        self.settings.extend(spans_shards.then(|| (TRANSACTIONS.to_owned(), "Table".into())));
+    }
+}
+
 impl Default for TableDocument {
     fn default() -> TableDocument {
         TableDocument { table: TableId::DEFAULT, name: "default".to_owned(), settings: BTreeMap::new(), lifetime: Lifetime::default() }

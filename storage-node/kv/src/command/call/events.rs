@@ -1,7 +1,7 @@
 //! The names that keyspace notifications and the change stream give to the writes of a call.
 
 use crate::{
-    command::{Call, set},
+    command::{Call, msetex, set},
     view::notifications::{Class, EXPIRE, Event, GONE, HDEL},
 };
 use bytes::Bytes;
@@ -49,7 +49,9 @@ fn of_string(call: &Call, exists: bool, has: impl Fn(&[&str]) -> bool) -> Vec<Ev
         "pfadd" | "pfmerge" => "pfadd",
         _ => "set",
     };
-    let expires = ["setex", "psetex"].contains(&name) || (name == "set" && set::expires(&call.arguments));
+    let expires = ["setex", "psetex"].contains(&name)
+        || (name == "set" && set::expires(&call.arguments))
+        || (name == "msetex" && msetex::expires(&call.arguments));
     [(event, Class::String)].into_iter().chain(expires.then_some(EXPIRE)).collect()
 }
 

@@ -77,7 +77,7 @@ impl<'a, 'view> Calls<'a, 'view> {
         }
         let call = Call { keyspace: self.keyspace, ..Call::new(spec, arguments) };
         self.check_rights(&call)?;
-        self.admission.admit(spec)?;
+        let may_add_data = self.admission.admit(spec)?;
         // As in a transaction, a blocking command answers at once. Redis 7.2 makes an exception of the option BLOCK, and refuses it.
         if matches!(spec.name, "xread" | "xreadgroup") && call.patience().is_some() {
             let name = String::from_utf8_lossy(&call.arguments[0]);
@@ -87,7 +87,7 @@ impl<'a, 'view> Calls<'a, 'view> {
             return self.answer(&call);
         }
         match (self.view.reach, self.check_place(&call)) {
-            (Reach::Table(remote), _) => remote(self.keyspace.database, call.arguments),
+            (Reach::Table(remote), _) => remote(self.keyspace.database, call.arguments, may_add_data),
             (_, Ok(())) => transaction::part(&call.with_script_order(), self.view),
             (Reach::SlotForNow, Err(_)) if call.check_may_span_shards().is_ok() => Err(ReadError::OtherSlots.into()),
             (_, Err(error)) => Err(error.into()),

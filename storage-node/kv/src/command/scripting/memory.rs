@@ -15,10 +15,11 @@ pub(crate) const NEEDS_MORE: ErrorReply = ErrorReply::fixed("OOM the script need
 impl ScriptBudget {
     /// Waits for an allowance. Fails with [`ReadError::Long`] if none comes in time.
     pub(super) fn with_memory(self, needs_large: bool) -> Result<(Budget, Allowance), ReadError> {
-        let ScriptBudget { steps, clock, is_brief, is_prefetch, node } = self;
+        let ScriptBudget { steps, clock, is_brief, is_prefetch, is_coordinated, node } = self;
         let need = match () {
             () if is_prefetch => Need::Prefetch,
             () if is_brief => Need::Brief,
+            () if is_coordinated => Need::Coordinated { is_large: needs_large },
             () if needs_large => Need::Large,
             () => Need::Any,
         };

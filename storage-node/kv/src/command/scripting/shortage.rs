@@ -30,13 +30,15 @@ impl Admission {
     }
 
     /// Admits the next call. As in Redis, a write command counts even if it fails or changes nothing.
-    pub(super) fn admit(&mut self, spec: &Spec) -> Result<(), ErrorReply> {
-        let Some(shortage) = self.shortage else { return Ok(()) };
-        if spec.denies_oom() && !(self.may_add_data && shortage.has_room_for_scripts) {
+    ///
+    /// Returns whether the call may add data while there is room for scripts.
+    pub(super) fn admit(&mut self, spec: &Spec) -> Result<bool, ErrorReply> {
+        let may_add_data = self.may_add_data;
+        if let Some(shortage) = self.shortage.filter(|shortage| spec.denies_oom() && !(may_add_data && shortage.has_room_for_scripts)) {
             return Err(shortage.error.clone());
         }
         self.may_add_data |= spec.is_write();
-        Ok(())
+        Ok(may_add_data)
     }
 }
 

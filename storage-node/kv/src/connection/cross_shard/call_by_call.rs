@@ -3,7 +3,11 @@
 //!
 //! Shards undo only all effects of a transaction together. So a call that fails after it has written ends the whole.
 
-use super::{Transaction, dependent, plan::discarded};
+use super::{
+    Transaction, dependent,
+    plan::discarded,
+    scratch::{Reserve, Scratch},
+};
 use crate::{
     ErrorReply, Facts, Failure, Overlay, ReadError, Reply, View,
     command::{self, Call, scripting::memory::NEEDS_MORE},
@@ -39,6 +43,9 @@ pub(super) struct Shards<'a, 'b> {
     ask: RefCell<&'a mut Ask<'b>>,
     pub(super) hlc: Hlc,
     pub(super) facts: Facts,
+    pub(super) scratch: Scratch<'a>,
+    /// Whether the present call may add data where only scripts have room on a disk.
+    may_add_data: Cell<bool>,
     /// The number of write commands that have succeeded so far.
     writes: Cell<u64>,
     /// Why the run cannot go on. No script may catch it.
@@ -51,7 +58,8 @@ const UNWIND: Failure = Failure::Read(ReadError::Held(None));
 impl Shards<'_, '_> {
     /// The replies to [independent](Call::is_independent) calls, in one round trip.
     pub(super) fn ask(&self, calls: &[Call]) -> Result<Vec<Reply>, Failure> {
-        let replies = self.ask.borrow_mut()(self.transaction.part_of(&[], calls)).ok_or_else(|| self.end(Ended::Stopped))?;
+        let part = self.transaction.part_of(&[], calls, self.may_add_data.get());
+        let replies = self.ask.borrow_mut()(part).ok_or_else(|| self.end(Ended::Stopped))?;
         let writes = calls.iter().zip(&replies).filter(|(call, reply)| call.spec.is_write() && !matches!(reply, Reply::Error(_)));
         self.writes.set(self.writes.get() + writes.count() as u64);
         Ok(replies)
@@ -65,6 +73,12 @@ impl Shards<'_, '_> {
         }
     }
 
+    /// Keeps so many more bytes of memory. Ends the run if any was refused.
+    pub(super) fn keep(&self, bytes: usize) -> Result<(), Failure> {
+        self.scratch.keep(bytes);
+        self.scratch.shortage.get().map_or(Ok(()), |error| Err(self.end(Ended::Failed(error.clone()))))
+    }
+
     fn end(&self, ended: Ended) -> Failure {
         self.ended.set(Some(ended));
         UNWIND
@@ -74,10 +88,16 @@ impl Shards<'_, '_> {
         self.end(Ended::Failed(if transaction::is_transaction(&self.transaction.whole) { discarded(&error) } else { error }))
     }
 
-    /// The reply to any call but a script.
-    fn call(&self, call: Call) -> Result<Reply, Failure> {
+    /// The reply to any call but a script. `may_add_data` is what a script has earned by its flags or its earlier writes.
+    fn call(&self, call: Call, may_add_data: bool) -> Result<Reply, Failure> {
         call.check_may_span_shards()?;
-        if call.is_independent() { Ok(self.ask(&[call])?.pop().unwrap_or(Reply::Null)) } else { dependent::evaluate(&call, self) }
+        self.may_add_data.set(may_add_data || !call.spec.denies_oom());
+        // Shards get only the words of a call, and would not know that a script sorts.
+        let is_plain = call.is_independent() && !call.needs_script_order();
+        let reply =
+            if is_plain { self.ask(&[call]).map(|mut all| all.pop().unwrap_or(Reply::Null)) } else { dependent::evaluate(&call, self) };
+        self.may_add_data.set(false);
+        reply
     }
 
     fn script(&self, call: &Call, view: &mut View<'_>) -> Result<Reply, Failure> {
@@ -98,14 +118,16 @@ impl Shards<'_, '_> {
         for group in calls.chunk_by(|one, next| one.is_independent() && next.is_independent()) {
             let result = match group {
                 [call] if call.spec.group == "scripting" => self.script(call, view).map(|reply| vec![reply]),
-                [call] => self.call(call.clone()).map(|reply| vec![reply]),
+                [call] => self.call(call.clone(), false).map(|reply| vec![reply]),
                 calls => self.ask(calls),
             };
             let more = match result {
                 Err(Failure::Reply(error)) => vec![Reply::Error(error)],
                 result => result?,
             };
-            bytes += more.iter().map(Reply::size).sum::<usize>();
+            let size = more.iter().map(Reply::size).sum::<usize>();
+            self.keep(size)?;
+            bytes += size;
             if bytes > limits::REPLY_BYTES_MAX {
                 return Err(self.end(Ended::Failed(ErrorReply::REPLY_TOO_LARGE)));
             }
@@ -116,14 +138,16 @@ impl Shards<'_, '_> {
 }
 
 /// Runs one attempt. With the same arguments and replies it asks the same.
-pub fn run(transaction: &Transaction, hlc: Hlc, facts: Facts, ask: &mut Ask<'_>) -> Ended {
+pub fn run(transaction: &Transaction, hlc: Hlc, facts: Facts, reserve: &Reserve<'_>, ask: &mut Ask<'_>) -> Ended {
     const NO_MEMORY: ErrorReply = ErrorReply::fixed("OOM other scripts use all memory that this node has for them; try again");
-    let shards = Shards { transaction, ask: RefCell::new(ask), hlc, facts, writes: Cell::new(0), ended: Cell::new(None) };
-    let remote = |database: u8, words: Vec<Bytes>| {
-        shards.call(Call { keyspace: Keyspace { database, ..Keyspace::default() }, ..command::parse_bare(words)? })
+    let (scratch, (writes, may_add_data, ended)) = (Scratch::new(reserve), Default::default());
+    let shards = Shards { transaction, ask: RefCell::new(ask), hlc, facts, scratch, may_add_data, writes, ended };
+    let remote = |database: u8, words: Vec<Bytes>, may_add_data: bool| {
+        let call = Call { keyspace: Keyspace { database, ..Keyspace::default() }, ..command::parse_bare(words)? };
+        shards.call(call.with_script_order(), may_add_data)
     };
     let mut overlay = Overlay::default();
-    let mut view = View::with_facts(&dependent::NoData, &mut overlay, hlc, facts);
+    let mut view = View::with_facts(&shards.scratch, &mut overlay, hlc, facts);
     (view.reach, view.rights) = (Reach::Table(&remote), transaction.whole.rights.clone().map(|rights| rights as _));
     view.script_memory.needs_large = transaction.needs_large_memory;
     match shards.replies(&mut view) {

@@ -131,6 +131,11 @@ impl Coordinator {
         self.held.iter().filter(|_| is_undecided).map(|held| self.unordered(held.slot, Step::Renew)).collect()
     }
 
+    /// The highest HLC that any shard has answered with.
+    pub fn hlc(&self) -> Hlc {
+        self.hlc
+    }
+
     /// Has further calls evaluated behind the earlier ones. It holds keys out of order now, so it waits for nobody.
     pub fn go_on(self, plan: Plan) -> Next {
         self.hold(plan, Vec::new(), false)

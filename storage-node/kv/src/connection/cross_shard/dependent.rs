@@ -10,9 +10,10 @@ use super::{
     call_by_call::Shards,
     copies::{self, Copied},
     pops,
+    scratch::Scratch,
 };
 use crate::{
-    Effect, Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor,
+    Effect, Facts, Failure, Family, Overlay, Reply, View,
     command::{self, Call, call::events::events_of, copy},
     format::record::{self, Keyspace},
     limits,
@@ -20,23 +21,6 @@ use crate::{
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use strata_base::{Hlc, SlotRange};
-
-/// A store without rows. A view over it has only what was written to its overlay.
-pub(super) struct NoData;
-
-impl Read for NoData {
-    fn get(&self, _: Family, _: &[u8]) -> Result<Option<Bytes>, ReadError> {
-        Ok(None)
-    }
-
-    fn scan(&self, _: Family, _: &[u8], _: &[u8], _: &mut Visitor<'_>) -> Result<(), ReadError> {
-        Ok(())
-    }
-
-    fn scan_back(&self, _: Family, _: &[u8], _: &[u8], _: &mut Visitor<'_>) -> Result<(), ReadError> {
-        Ok(())
-    }
-}
 
 /// Evaluates a call that is not [independent](Call::is_independent), and is no script.
 pub(super) fn evaluate(call: &Call, shards: &Shards<'_, '_>) -> Result<Reply, Failure> {
@@ -49,14 +33,14 @@ pub(super) fn evaluate(call: &Call, shards: &Shards<'_, '_>) -> Result<Reply, Fa
         "lmove" | "blmove" | "rpoplpush" | "brpoplpush" => move_element(call, shards),
         "smove" => move_member(call, shards),
         // This refuses its patterns, whose keys nobody could copy.
-        "sort" => without_keys(call).and_then(|_| on_copies(call, shards)),
+        "sort" | "sort_ro" => without_keys(call).and_then(|_| on_copies(call, shards)),
         _ => on_copies(call, shards),
     }
 }
 
 /// The reply to a call if none of its keys exists. That is an error if the call is malformed.
 pub(super) fn without_keys(call: &Call) -> Result<Reply, Failure> {
-    call.evaluate_part(&mut View::new(&NoData, &mut Overlay::default(), Hlc::ZERO))
+    call.evaluate_part(&mut View::new(&Scratch::new(&|_| Ok(())), &mut Overlay::default(), Hlc::ZERO))
 }
 
 /// A call of one key, in the database of another call.
@@ -109,35 +93,49 @@ fn keys_of(call: &Call) -> Result<BTreeMap<(u8, Bytes), bool>, Failure> {
 }
 
 fn on_copies(call: &Call, shards: &Shards<'_, '_>) -> Result<Reply, Failure> {
-    let values = fetch(keys_of(call)?, shards)?;
+    let (scratch, kept) = (&shards.scratch, shards.scratch.kept.get());
+    let writes_and_reply = change_copies(call, shards);
+    scratch.end_view();
+    scratch.kept.set(kept);
+    shards.keep(0)?;
+    let (writes, reply) = writes_and_reply?;
+    if !writes.is_empty() {
+        shards.write_all(&writes)?;
+    }
+    Ok(reply)
+}
+
+/// Evaluates a call over copies of its keys. Returns the calls that write back what it has changed, and its reply.
+fn change_copies(call: &Call, shards: &Shards<'_, '_>) -> Result<(Vec<Call>, Reply), Failure> {
+    let (scratch, values) = (&shards.scratch, fetch(keys_of(call)?, shards)?);
     // The shards have found these keys alive, so they are here too, whatever this node's clock says.
     let first_expiry = values.iter().filter_map(|(_, value)| value.expire_ms).min();
     let hlc = first_expiry.map_or(shards.hlc, |expire_ms| shards.hlc.min(Hlc::from_millis(expire_ms.min(shards.hlc.millis()))));
     let facts = Facts { slots: SlotRange::ONE, effect_bytes_max: limits::HELD_BYTES_MAX, node: None, ..shards.facts };
     let mut overlay = Overlay::default();
 
-    let mut view = View::with_facts(&NoData, &mut overlay, hlc, facts);
+    let mut view = View::with_facts(scratch, &mut overlay, hlc, facts);
     for ((database, key), value) in values {
         view.select(database);
         value.store(&key, &mut view)?;
     }
     let hlc = view.finish().hlc.next(0);
+    scratch.end_view();
 
-    let mut view = View::with_facts(&NoData, &mut overlay, hlc, facts);
+    let mut view = View::with_facts(scratch, &mut overlay, hlc, facts);
     let reply = Call { keyspace: Keyspace { is_one_slot: true, ..call.keyspace }, ..call.clone() }.evaluate_part(&mut view)?;
     let changed: BTreeSet<(u8, Bytes)> = view.finish().effects.iter().filter_map(key_of).collect();
+    scratch.end_view();
 
-    let (mut view, mut writes) = (View::with_facts(&NoData, &mut overlay, hlc, facts), Vec::new());
+    let (mut view, mut writes) = (View::with_facts(scratch, &mut overlay, hlc, facts), Vec::new());
     for (database, key) in changed {
         view.select(database);
         let value = Copied::load(&key, limits::COPIED_BYTES_MAX, &mut view)?;
+        shards.keep(value.as_ref().and_then(|value| value.dump.as_ref()).map_or(0, Bytes::len))?;
         let events = events_of(call, &key, value.is_some());
         writes.push(copies::write(database, &key, value, &events));
     }
-    if !writes.is_empty() {
-        shards.write_all(&writes)?;
-    }
-    Ok(reply)
+    Ok((writes, reply))
 }
 
 /// A key with its database, and its value.
@@ -159,7 +157,9 @@ fn fetch(keys: BTreeMap<(u8, Bytes), bool>, shards: &Shards<'_, '_>) -> Result<V
         let replies = shards.ask(&group.iter().map(read).collect::<Vec<_>>())?;
         for ((key, _), reply) in group.into_iter().zip(replies) {
             let Some(value) = Copied::of(reply)? else { continue };
-            left = left.checked_sub(value.dump.as_ref().map_or(0, Bytes::len)).ok_or(copies::TOO_LARGE)?;
+            let bytes = value.dump.as_ref().map_or(0, Bytes::len);
+            left = left.checked_sub(bytes).ok_or(copies::TOO_LARGE)?;
+            shards.keep(bytes)?;
             values.push((key, value));
         }
     }

@@ -46,7 +46,9 @@ impl Plan {
             calls.push((call, pieces));
         }
         let pack = |Part { watched, calls }: Part<'_>| {
-            let Call { spec, arguments, .. } = transaction::pack(watched.into_iter(), &Vec::from_iter(&calls));
+            let part = transaction::pack(watched.into_iter(), &Vec::from_iter(&calls));
+            let is_exempt = part.spec.denies_oom() && !whole.spec.denies_oom();
+            let Call { spec, arguments, .. } = if is_exempt { transaction::of_words(&part.arguments) } else { part };
             Arc::new(Call { spec, arguments, wrappers: Vec::new(), rights: whole.rights.clone(), spans_shards: false, ..*whole })
         };
         Ok(Plan { parts: parts.into_iter().map(|(slot, part)| (slot, pack(part))).collect(), is_read_only: !whole.spec.is_write(), calls })

@@ -41,6 +41,14 @@ pub fn is_await(call: &Call) -> bool {
     call.spec.name.starts_with("await|")
 }
 
+impl Call {
+    /// Whether it takes something for a blocked client, and so must end without effect if that client leaves.
+    pub fn is_for_blocked_client(&self) -> bool {
+        let is_try = self.waits_since_ms > 0 && transaction::is_transaction(self) && !matches!(self.spec.run, Run::Step(_));
+        is_try || self.patience().is_some()
+    }
+}
+
 /// The same pop for each of its keys alone, in their order. None for any other call.
 pub(super) fn one_by_one(call: &Call) -> Option<Vec<Call>> {
     let is_counted = matches!(call.spec.name, "lmpop" | "zmpop" | "blmpop" | "bzmpop");
@@ -78,7 +86,7 @@ impl BlockingPop {
         // A move waits only for its source.
         let tries = one_by_one(call).unwrap_or_else(|| vec![call.clone()]).into_iter().filter_map(|pop| {
             let key = pop.arguments[pop.key_positions().next()?].clone();
-            Some((key, Call { spans_shards: true, ..transaction::pack(std::iter::empty(), &[&pop]) }))
+            Some((key, Call { spans_shards: true, waits_since_ms: call.waits_since_ms, ..transaction::pack(std::iter::empty(), &[&pop]) }))
         });
         let spec = if call.spec.group == "list" { &AWAIT_LIST } else { &AWAIT_SORTED_SET };
         let wait = Call::new(spec, vec![Bytes::from_static(spec.name.as_bytes())]);

@@ -36,12 +36,15 @@ impl Transaction {
     pub fn first_part(&self) -> Call {
         let Some(declared) = &self.declared else { return self.whole.clone() };
         let calls: Vec<Call> = declared.iter().map(|(database, key)| copies::take(*database, key)).collect();
-        self.part_of(&transaction::watched(&self.whole).collect::<Vec<_>>(), &calls)
+        self.part_of(&transaction::watched(&self.whole).collect::<Vec<_>>(), &calls, false)
     }
 
-    /// An attempt has failed at these calls. The next one takes their keys first, so it may wait for them.
-    pub fn declare(&mut self, part: &Call) {
-        self.declared.iter_mut().for_each(|declared| declared.extend(keys_of(part)));
+    /// An attempt has failed at these calls. The next one takes their keys first, so it may wait for them. Returns whether any is new.
+    pub fn declare(&mut self, part: &Call) -> bool {
+        let Some(declared) = &mut self.declared else { return false };
+        let before = declared.len();
+        declared.extend(keys_of(part));
+        declared.len() > before
     }
 
     /// The reply to the client, given the replies to the calls of the whole.
@@ -49,10 +52,11 @@ impl Transaction {
         if transaction::is_transaction(&self.whole) { Reply::Array(replies) } else { replies.pop().unwrap_or(Reply::Null) }
     }
 
-    /// Some watched keys and calls, as one transaction with the rights of the whole. It counts as a write if the whole does.
-    pub(super) fn part_of(&self, watched: &[(u8, &Bytes, u64)], calls: &[Call]) -> Call {
+    /// Some watched keys and calls, as one transaction with the rights of the whole. It counts as a write if the whole does. With
+    /// `may_add_data` it does not count as one that grows the data.
+    pub(super) fn part_of(&self, watched: &[(u8, &Bytes, u64)], calls: &[Call], may_add_data: bool) -> Call {
         let mut part = transaction::pack(watched.iter().copied(), &Vec::from_iter(calls));
-        if self.whole.spec.is_write() {
+        if self.whole.spec.is_write() && (may_add_data || !part.spec.denies_oom()) {
             part = transaction::of_words(&part.arguments);
         }
         Call { rights: self.whole.rights.clone(), waits_since_ms: self.whole.waits_since_ms, ..part }

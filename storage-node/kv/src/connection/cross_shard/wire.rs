@@ -15,7 +15,7 @@ use crate::{
     command::{Call, Further, Keys, Run, Spec},
     connection::transaction,
     format::intent::TransactionId,
-    view::holds::Permit,
+    view::holds::{HoldChange, Permit, Transition},
 };
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::sync::Arc;
@@ -74,11 +74,15 @@ const fn row(name: &'static str, kind: StepKind, flags: &'static [&'static str],
     Spec { name, arity: -2, flags, keys, run: Run::Step(kind), group: "transactions", since: "1.2.0", summary, subcommands: &[] }
 }
 
+/// The name of a Hold that adds data as a script may: after a removal, or by its flags. RENAME and its like count as such.
+pub const HOLD_OF_SCRIPT: &str = "hold|script";
+
 const IN_CALLS: Keys = Keys::NONE.and(Further::InCalls);
 
 static HOLD_TO_READ: Spec = row("hold|read", StepKind::ReadingHold, &["write"], IN_CALLS);
 static HOLD_TO_WRITE: Spec = row("hold|write", StepKind::WritingHold, &["write"], IN_CALLS);
 static HOLD_TO_GROW: Spec = row("hold|grow", StepKind::WritingHold, &["write", "denyoom"], IN_CALLS);
+static HOLD_TO_MOVE: Spec = row(HOLD_OF_SCRIPT, StepKind::WritingHold, &["write", "denyoom"], IN_CALLS);
 static RENEW: Spec = row("step|renew", StepKind::Renew, &["write"], Keys::NONE);
 static RELEASE: Spec = row("step|release", StepKind::Release, &["write"], Keys::NONE);
 static PREPARE: Spec = row("step|prepare", StepKind::Prepare, &["write"], Keys::NONE);
@@ -88,8 +92,8 @@ static ABORT: Spec = row("step|abort", StepKind::Abort, &["write"], Keys::NONE);
 static INQUIRE: Spec = row("step|inquire", StepKind::Inquire, &["write"], Keys::NONE);
 static FORGET: Spec = row("step|forget", StepKind::Forget, &["write"], Keys::NONE);
 
-pub(super) static ROWS: [&Spec; 11] =
-    [&HOLD_TO_READ, &HOLD_TO_WRITE, &HOLD_TO_GROW, &RENEW, &RELEASE, &PREPARE, &DECIDE, &RESOLVE, &ABORT, &INQUIRE, &FORGET];
+pub(super) static ROWS: [&Spec; 12] =
+    [&HOLD_TO_READ, &HOLD_TO_WRITE, &HOLD_TO_GROW, &HOLD_TO_MOVE, &RENEW, &RELEASE, &PREPARE, &DECIDE, &RESOLVE, &ABORT, &INQUIRE, &FORGET];
 
 const MALFORMED: ErrorReply = ErrorReply::fixed("ERR a step of a transaction from another node is malformed");
 
@@ -126,6 +130,12 @@ pub fn after_of(call: &Call) -> Hlc {
     split_head(&call.arguments).map_or(Hlc::ZERO, |(_, _, after, _)| after)
 }
 
+/// What a call does to the holds, if it is a [`Step::Renew`]. A leader may apply it at once, or a long queue would let holds lapse.
+pub fn renewal_of(call: &Call) -> Option<HoldChange> {
+    let (id, ..) = matches!(call.spec.run, Run::Step(StepKind::Renew)).then(|| split_head(&call.arguments))??;
+    Some(HoldChange(id, Transition::Renew))
+}
+
 /// The terms of a Hold by which a transaction asks a shard for the first time.
 #[derive(Clone, Copy, Debug)]
 pub struct FirstHold {
@@ -158,6 +168,7 @@ impl Request {
                 permit.iter().for_each(|permit| head.put_u64(permit.0));
                 let spec = match () {
                     () if call.spec.denies_oom() => &HOLD_TO_GROW,
+                    () if transaction::calls_of(call).any(|call| call.spec.denies_oom()) => &HOLD_TO_MOVE,
                     () if call.spec.is_write() => &HOLD_TO_WRITE,
                     () => &HOLD_TO_READ,
                 };

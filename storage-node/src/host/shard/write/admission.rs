@@ -7,7 +7,7 @@ use strata_base::planted::{Mistake, planted};
 use strata_kv::{
     ErrorReply,
     command::{Run, Spec},
-    connection::cross_shard::StepKind,
+    connection::cross_shard::{HOLD_OF_SCRIPT, StepKind},
     view::scripts::Shortage,
 };
 
@@ -73,7 +73,10 @@ impl Refusals {
         });
         // A script is judged while it runs, by its flags and its calls.
         let is_script = || matches!(command.name, "eval" | "evalsha" | "fcall" | "fcall|write");
-        of_writes.or_else(|| self.shortage.filter(|_| command.denies_oom() && !is_script()).map(|shortage| shortage.error.clone()))
+        let is_exempt = |shortage: &Shortage| is_script() || (command.name == HOLD_OF_SCRIPT && shortage.has_room_for_scripts);
+        of_writes.or_else(|| {
+            self.shortage.filter(|shortage| command.denies_oom() && !is_exempt(shortage)).map(|shortage| shortage.error.clone())
+        })
     }
 }
 
@@ -129,6 +132,16 @@ mod tests {
             leader.host.state_mut().common.written_bytes.fetch_add(followed_mib << 20, Relaxed);
             assert_eq!(refusal(&mut leader), expected);
         }
+    }
+
+    #[test]
+    fn just_below_the_reserve_a_transaction_may_add_data_only_as_a_script_may() {
+        let of = |shortage: &'static Shortage, name: &str| {
+            let hold = strata_kv::connection::transaction::call_of(&[name.to_owned().into()]).expect("it is a step");
+            Refusals { of_writes: None, is_fenced: false, shortage: Some(shortage) }.of(hold.spec).is_some()
+        };
+        assert_eq!(["hold|write", HOLD_OF_SCRIPT, "hold|grow"].map(|name| of(&BELOW_RESERVE, name)), [false, false, true]);
+        assert_eq!(["hold|write", HOLD_OF_SCRIPT, "hold|grow"].map(|name| of(&FAR_BELOW_RESERVE, name)), [false, true, true]);
     }
 
     #[test]

@@ -114,7 +114,7 @@ pub(in crate::host::shard) fn load<T>(replica: &mut Replica<T>, cx: &mut LoopCon
 }
 
 /// Takes the change of a step with these effects. They go into the next entry.
-pub(super) fn apply<T>(replica: &mut Replica<T>, change: HoldChange, effects: &[strata_kv::Effect], now_ms: u64) {
+pub(in crate::host::shard) fn apply<T>(replica: &mut Replica<T>, change: HoldChange, effects: &[strata_kv::Effect], now_ms: u64) {
     let state = &mut replica.writes.holds;
     let change = Arc::make_mut(&mut state.table).apply(change, now_ms);
     // In this order, so that the keys of a hold that grows are never clear.
@@ -144,7 +144,7 @@ pub(in crate::host::shard) fn drain<T>(replica: &mut Replica<T>, tick: u64) -> b
     state.is_loaded && state.table.is_empty()
 }
 
-/// At each tick. While the queue stands still, so do the renewals in it, and nothing lapses.
+/// At each tick. Nothing lapses while a step may be evaluated on another thread.
 pub(in crate::host::shard) fn tick<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
     parking::refuse_overdue(replica, cx);
     if !replica.may_step(cx) {

@@ -158,7 +158,7 @@ pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut 
     let (stream, last) = (&replica.writes.stream, replica.applied.hlc.max(replica.writes.proposed_hlc));
     let is_silent_for = |millis: u64| last.millis() + millis <= cx.env.now_ms;
     let is_due = (stream.settled().is_some() && (last < stream.wanted || is_silent_for(STREAM_HEARTBEAT_MS)))
-        || (is_silent_for(COMMON_END_HEARTBEAT_MS) && needs_common_end(cx));
+        || (is_silent_for(COMMON_END_HEARTBEAT_MS) && needs_common_end(replica, cx));
     let now_ms = cx.env.now.monotonic_ms;
     if !is_due || now_ms < stream.ticked_ms + limits::TICK_MILLIS || !replica.may_step(cx) {
         return;
@@ -173,8 +173,8 @@ pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut 
 }
 
 /// Whether a restore may ask for the newest moment that all shards reach. The bucket cannot tell an idle shard from one that lags.
-fn needs_common_end<T>(cx: &LoopContext<'_, T>) -> bool {
-    !cx.node.routes.catalog().cross_shard.is_empty() && cx.archive.first.is_some()
+fn needs_common_end<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> bool {
+    cx.node.routes.catalog().spans_shards(cx.node.table_of(replica.shard)) && cx.archive.first.is_some()
 }
 
 /// Moves the HLC towards that of the table's other shards, which may be hours ahead of the clock.

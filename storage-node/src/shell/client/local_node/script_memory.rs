@@ -46,6 +46,8 @@ pub(super) struct ScriptMemory {
     large: Turns,
     small: Turns,
     prefetches: Turns,
+    /// The large allowances of scripts that run across shards. Their small ones are bounded by their threads.
+    coordinated: Turns,
 }
 
 impl ScriptMemory {
@@ -59,6 +61,7 @@ impl ScriptMemory {
             large: Turns::new(capacity_bytes.div_ceil(CAPACITY_PER_LARGE_TURN)),
             small: Turns::new(small),
             prefetches: Turns::new(small),
+            coordinated: Turns::new(capacity_bytes.div_ceil(CAPACITY_PER_LARGE_TURN)),
         }
     }
 
@@ -83,12 +86,14 @@ impl ScriptMemory {
     pub(super) fn allow(&'static self, need: Need) -> Option<Allowance> {
         let (turn, is_small) = match need {
             Need::Brief => return Some(Allowance { memory: self.per_core(), is_small: true, turn: None }),
-            Need::Prefetch => (self.prefetches.take(PATIENCE)?, true),
-            Need::Large => (self.large.take(PATIENCE)?, false),
+            Need::Prefetch => (Some(self.prefetches.take(PATIENCE)?), true),
+            Need::Large => (Some(self.large.take(PATIENCE)?), false),
             Need::Any => match self.large.take(Duration::ZERO) {
-                Some(turn) => (turn, false),
-                None => (self.small.take(PATIENCE)?, true),
+                Some(turn) => (Some(turn), false),
+                None => (Some(self.small.take(PATIENCE)?), true),
             },
+            Need::Coordinated { is_large: true } => (Some(self.coordinated.take(PATIENCE)?), false),
+            Need::Coordinated { is_large: false } => (None, true),
         };
         let largest = self.largest();
         // These threads are too many for each to keep a state on a small node.
@@ -99,8 +104,7 @@ impl ScriptMemory {
             has_own_stack: self.capacity_bytes < CAPACITY_FOR_DEEP_STACKS,
             ..largest
         };
-        let turn: Box<dyn Any> = Box::new(turn);
-        Some(Allowance { memory, is_small, turn: Some(turn) })
+        Some(Allowance { memory, is_small, turn: turn.map(|turn| Box::new(turn) as Box<dyn Any>) })
     }
 }
 
@@ -186,6 +190,13 @@ mod tests {
         assert!(memory.allow(Need::Brief).is_some());
         drop(running);
         assert!(memory.large.take(Duration::ZERO).is_some(), "a script that gave up has left the queue");
+    }
+
+    #[test]
+    fn scripts_across_shards_take_no_turn_of_the_others() {
+        let memory = smallest_node();
+        let _running = [true, false, false].map(|is_large| memory.allow(Need::Coordinated { is_large }).expect("a turn is free"));
+        assert!([&memory.large, &memory.small].into_iter().all(|turns| turns.take(Duration::ZERO).is_some()));
     }
 
     #[test]

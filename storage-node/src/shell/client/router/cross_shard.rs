@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     host::{Command, NotDone, Outcome, ReplyRoom},
+    memory::Reservation,
     pipeline::retry::Attempts,
     shell::runtime::{deadline, threads::Token},
 };
@@ -27,7 +28,7 @@ use strata_kv::{
         session::Port,
     },
     format::intent::TransactionId,
-    limits::HOLD_RENEWAL_MILLIS,
+    limits::{HOLD_MILLIS, HOLD_RENEWAL_MILLIS},
     protocol::publication::Publication,
 };
 pub(super) use thread::Threads;
@@ -35,6 +36,9 @@ use tokio::time::{Instant, timeout_at};
 use tracing::Span;
 
 const RENEWAL: Duration = Duration::from_millis(HOLD_RENEWAL_MILLIS);
+
+/// How long an attempt that holds keys waits for a thread, or for the memory of a reply.
+pub(super) const PATIENCE: Duration = Duration::from_millis(HOLD_MILLIS);
 
 /// The transactions across shards that a node has coordinated.
 #[derive(Debug, Default)]
@@ -62,6 +66,8 @@ struct Attempt<'a> {
     has_conflict: bool,
     /// What its scripts publish if it commits.
     told: Vec<Publication>,
+    /// That of its reply, if a thread has made it.
+    _memory: Option<Reservation>,
 }
 
 impl Router {
@@ -151,49 +157,40 @@ impl Router {
 
 impl<'a> Attempt<'a> {
     fn new(router: &'a Router) -> Attempt<'a> {
-        Attempt { router, renewal: deadline::after(RENEWAL), refusal: None, has_conflict: false, told: Vec::new() }
+        Attempt { router, renewal: deadline::after(RENEWAL), refusal: None, has_conflict: false, told: Vec::new(), _memory: None }
     }
 
     async fn run(&mut self, transaction: &mut Transaction, deadline: Instant) -> Verdict {
-        // Nobody waits for a thread while it holds keys.
-        let turn = match transaction.is_call_by_call() {
-            true => match self.router.threads.turn(deadline).await {
-                Some(turn) => Some(turn),
-                None => return Verdict::Retry(transaction.manner),
-            },
-            false => None,
-        };
         let plan = match self.router.plan(&transaction.first_part(), deadline).await {
             Ok(plan) => plan,
             Err(refusal) => return Verdict::Aborted(refusal),
         };
         let begun = Coordinator::begin(TransactionId(self.router.threads.draw()), plan, transaction.manner);
-        let next = match (self.follow(begun).await, turn) {
-            (Err(verdict), _) => return verdict,
-            (Ok((coordinator, replies)), None) => coordinator.commit(transaction.reply_of(replies)),
-            (Ok((coordinator, _)), Some(turn)) => self.call_by_call(coordinator, transaction, turn, deadline).await,
+        let next = match self.follow(begun).await {
+            Err(verdict) => return verdict,
+            Ok((coordinator, _)) if transaction.is_call_by_call() => self.call_by_call(coordinator, transaction).await,
+            Ok((coordinator, replies)) => coordinator.commit(transaction.reply_of(replies)),
         };
         self.finish(next).await
     }
 
     /// Has the shards evaluate what the transaction's thread asks for. Returns how the attempt goes on after its last call.
-    async fn call_by_call(
-        &mut self,
-        mut coordinator: Box<Coordinator>,
-        transaction: &mut Transaction,
-        turn: thread::Turn,
-        deadline: Instant,
-    ) -> Next {
-        let mut running = turn.run(self.router, transaction.clone());
+    async fn call_by_call(&mut self, mut coordinator: Box<Coordinator>, transaction: &mut Transaction) -> Next {
+        // Only now, or those who wait for one busy key would have all threads. Whoever has one waits for no key.
+        let router = self.router;
+        let Some(turn) = self.renewing(&coordinator, router.threads.turn(deadline::after(PATIENCE))).await else {
+            return coordinator.abort(Verdict::Retry(transaction.manner));
+        };
+        let (mut running, deadline) = (turn.run(router, transaction.clone(), coordinator.hlc()), command_deadline());
         loop {
             let part = match self.renewing(&coordinator, running.next()).await {
                 Ok(part) => part,
-                Err(Ended::Ready(reply, told)) => {
-                    self.told = told;
+                Err((Ended::Ready(reply, told), memory)) => {
+                    (self.told, self._memory) = (told, memory);
                     return coordinator.commit(reply);
                 }
-                Err(Ended::Failed(error)) => return coordinator.fail(error),
-                Err(Ended::NeedsMemory | Ended::Stopped) => {
+                Err((Ended::Failed(error), _)) => return coordinator.fail(error),
+                Err((Ended::NeedsMemory | Ended::Stopped, _)) => {
                     transaction.needs_large_memory = true;
                     return coordinator.abort(Verdict::Retry(transaction.manner));
                 }
@@ -210,7 +207,8 @@ impl<'a> Attempt<'a> {
                     self.router.release_replies();
                 }
                 Err(verdict) => {
-                    transaction.declare(&part);
+                    // With no new key, the next attempt would not wait for what has stopped this one.
+                    self.has_conflict &= transaction.declare(&part);
                     return Next::End(verdict, Vec::new());
                 }
             }

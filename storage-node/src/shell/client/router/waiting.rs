@@ -67,12 +67,14 @@ impl Router {
         }
     }
 
-    /// Routes a blocking call whose keys lie in several slots. Only its waits, which `waiter` sends, end early when it is withdrawn.
+    /// Routes a blocking call whose keys lie in several slots. What `waiter` sends ends early when it is withdrawn.
     async fn pop_across(&self, waiter: &Router, pop: &BlockingPop, until: Option<Instant>) -> Reply {
         let mut keys: Vec<Bytes> = pop.keys().cloned().collect();
         loop {
             for call in keys.drain(..).filter_map(|key| pop.try_of(&key)).take_while(|_| !waiter.is_withdrawn()) {
-                if let Some(reply) = BlockingPop::served_by(self.route_keyed(Port::Plain, call.clone(), command_deadline()).await) {
+                // A move across shards must get to its end, and loses nothing if its client has left.
+                let router = if call.slot().is_ok() { waiter } else { self };
+                if let Some(reply) = BlockingPop::served_by(router.route_keyed(Port::Plain, call.clone(), command_deadline()).await) {
                     return reply;
                 }
             }
