@@ -4059,7 +4059,7 @@ spec:
                     nullable: true
                     type: string
                   torn:
-                    description: 'The restore that began this incarnation may have brought back a transaction from this interval in only some of its shards. Absent if there is no such interval, or if no table had `transactions: Table` then.'
+                    description: The restore that began this incarnation may have brought back a transaction from this interval in only some of its shards. Absent if there is no such interval.
                     nullable: true
                     properties:
                       from:

@@ -39,6 +39,8 @@ pub const FORMATS: &[Format] = &[
     format("libraries of functions", Disk, &["storage-node/kv/testdata/format/v2/libraries.txt"], "libraries"),
     format("frozen values, and their segments", Bucket, &["storage-node/kv/testdata/format/v2/tiering.txt"], "frozen_values"),
     format("slabs, and their summaries", Bucket, &["storage-node/kv/testdata/format/v2/slabs.txt"], "slabs"),
+    format("intents and commit rows", Disk, &["storage-node/kv/testdata/format/v2/intents.txt"], "intents"),
+    format("steps of transactions across shards", Wire, &["storage-node/kv/testdata/format/v2/steps.txt"], "steps"),
     format("entries of commands", Disk, &["storage-node/kv/testdata/format/v2/entries.txt"], "log_entries"),
     format("agreements as entries", Disk, &["storage-node/testdata/format/v1/binary.txt"], "log_entries"),
     format("agreed documents of a tablet", Disk, &["storage-node/testdata/format/v1/binary.txt"], "agreed_documents"),

@@ -39,6 +39,7 @@ pub static TARGETS: &[Target] = &[
     log::FROZEN_VALUES,
     log::SLABS,
     intents::INTENTS,
+    intents::STEPS,
     log::LOG_ENTRIES,
     log::STORED_ENTRIES,
     log::HARD_STATES,

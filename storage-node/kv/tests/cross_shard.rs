@@ -7,6 +7,8 @@ mod checker;
 mod commands;
 #[path = "cross_shard/features.rs"]
 mod features;
+#[path = "cross_shard/formats.rs"]
+mod formats;
 #[path = "cross_shard/shard.rs"]
 mod shard;
 #[path = "cross_shard/world.rs"]

@@ -82,7 +82,11 @@ fn transfers_keep_their_sum_amid_faults_and_in_restores() -> Result<(), Failure>
         }
         let latest = cluster.until_archived().await?.latest();
         let consistent = cluster.plan_restore(Target::Consistent).await.map_err(Failure::of("read the bucket"))?;
-        let consistent = consistent.map_err(Failure::of("plan a restore"))?.last_write().millis();
+        let plan = consistent.map_err(Failure::of("plan a restore"))?;
+        Failure::unless(plan.tables[0].spans_shards() && plan.common_end >= plan.last_write(), || {
+            format!("it may tear: {:?}", plan.tables)
+        })?;
+        let consistent = plan.last_write().millis();
         let book = bank.close().await?;
         Failure::unless(book.audits > 0 && consistent + 15_000 > latest, || format!("{} audits; {consistent}, {latest}", book.audits))?;
 
@@ -93,6 +97,23 @@ fn transfers_keep_their_sum_amid_faults_and_in_restores() -> Result<(), Failure>
         let (acknowledged, audits, failures) = (book.acknowledged(), book.audits, book.failures);
         say(format!("bank: acknowledged={acknowledged} audits={audits} failures={failures} partitions={has_cuts} restored={writes:?}"));
         Failure::unless(writes.iter().all(|writes| *writes > 0), || "a restore is empty".to_owned())
+    })
+}
+
+#[test]
+fn idle_shards_do_not_hold_the_consistent_target_back() -> Result<(), Failure> {
+    play_archived("idle_shards_do_not_hold_the_consistent_target_back", Options::one_node(4), async |scene, _| {
+        let cluster = &scene.cluster;
+        cluster.bootstrap_archived().await?;
+        cluster.span_shards(true).await?;
+        Connection::open(cluster.ports(0).plain).await?.expect("SET only one", "OK").await?;
+        let written = unix_millis();
+        wait::until(Duration::from_secs(60), "all shards reach the write", async || {
+            let plan = cluster.plan_restore(Target::Consistent).await.map_err(|error| error.to_string())?;
+            let reached = plan.map_err(|error| error.to_string())?.last_write().millis();
+            if reached > written { Ok(()) } else { Err(format!("they reach {reached}")) }
+        })
+        .await
     })
 }
 

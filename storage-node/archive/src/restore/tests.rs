@@ -120,6 +120,7 @@ fn the_consistent_target_ends_where_the_shard_that_lags_does() {
     world.bucket.tamper(&layout().key(Name::Cluster(IncarnationId(1), 0)), |bytes| {
         use crate::format::documents::{ClusterDocument, Document};
         let mut document = ClusterDocument::decode(&bytes?).ok()?;
+        document.tables = vec![TableDocument::default()];
         document.tables[0].set_spans_shards(true);
         Some(document.encode())
     });
