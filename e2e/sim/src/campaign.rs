@@ -19,7 +19,7 @@ pub use pace::Seeds;
 pub use story::Story;
 
 use crate::{
-    played::{Counts, Played, StreamCounts},
+    played::{Counts, Played, StreamCounts, TransactionCounts},
     schedule::run::Run,
     violation::{Check, Violation},
 };
@@ -54,7 +54,7 @@ struct Tally {
 pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Result<bool, Failure> {
     silence_panics();
     checker::prepare()?;
-    let Seeds { first, count, by_operators, only_slabs, .. } = seeds;
+    let Seeds { first, count, by_operators, only_slabs, only_transactions, .. } = seeds;
     let operators = if by_operators { " OPERATORS=1" } else { "" };
     say(format!("sim: SEED_BASE={first} SEEDS={count}{operators}"));
     let (tally, pace, begun) = (Mutex::new(Tally::default()), Pace::new(seeds), Instant::now());
@@ -62,7 +62,7 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Resu
     pace.over(|seed| {
         let story = Story::of(seed);
         let run = if by_operators { story.by_operators(seed, None) } else { story.run(seed, None) };
-        if only_slabs && run.options.slabs.is_none() {
+        if (only_slabs && run.options.slabs.is_none()) || (only_transactions && !run.options.reaches_transactions()) {
             return true;
         }
         let outcome = judge_seed(seed, &run, folder.path());
@@ -100,6 +100,7 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Resu
     say(format!("sim: SEED_BASE={first} SEEDS={count}{operators}"));
     say_streams(&tally.counts);
     say_damage(&tally.counts);
+    say_transactions(&tally.counts);
     let slab_reads = || tally.counts.iter().map(|counts| counts.slab_reads);
     say(format!(
         "sim: played={} with_slab_reads={} slab_reads={}",
@@ -119,6 +120,19 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Resu
         tally.counts.iter().map(|counts| counts.recoveries).sum::<u64>(),
     ));
     Ok(tally.violations == 0)
+}
+
+fn say_transactions(counts: &[Counts]) {
+    let sum = |figure: fn(&TransactionCounts) -> u64| counts.iter().map(|of| figure(&of.transactions)).sum::<u64>();
+    say(format!(
+        "sim: transaction_seeds={} transactions={} unknown={} recovered={} audited_restores={} restored_intents={}",
+        sum(|of| u64::from(of.committed > 0)),
+        sum(|of| of.committed),
+        sum(|of| of.unknown),
+        sum(|of| of.recoveries),
+        sum(|of| of.restores),
+        sum(|of| of.restored_intents),
+    ));
 }
 
 fn say_damage(counts: &[Counts]) {

@@ -38,6 +38,9 @@ enum What {
         /// Skip the seeds in which no rows move into slabs.
         #[arg(long)]
         slabs: bool,
+        /// Skip the seeds in which no transaction spans shards.
+        #[arg(long)]
+        transactions: bool,
         /// Print the hash of each seed's trace. A refactoring leaves all of them as they were.
         #[arg(long)]
         traces: bool,
@@ -105,16 +108,21 @@ fn schedules() -> PathBuf {
 
 fn main() -> Result<ExitCode, Failure> {
     let is_well = match Arguments::parse().what {
-        What::Run { seeds, seed_base, threads, operators, slabs, traces, no_shrink, keep } => {
+        What::Run { seeds, seed_base, threads, operators, slabs, transactions, traces, no_shrink, keep } => {
             let by_clock = || SystemTime::UNIX_EPOCH.elapsed().map_or(1, |since| since.as_nanos() as u64);
             let first = seed_base.unwrap_or_else(by_clock);
-            campaign::run(Seeds { first, count: seeds, threads, by_operators: operators, only_slabs: slabs }, &keep, traces, !no_shrink)?
+            campaign::run(
+                Seeds { first, count: seeds, threads, by_operators: operators, only_slabs: slabs, only_transactions: transactions },
+                &keep,
+                traces,
+                !no_shrink,
+            )?
         }
         What::Tell { seed, planted, loss, operators, keep } => campaign::tell(seed, planted, loss, operators, &keep)?,
         What::Replay { schedule } => campaign::replay(&schedule)?,
         What::Planted { mistakes, seeds, seed_base, threads } => {
             let mistakes = if mistakes.is_empty() { Planted::all() } else { mistakes };
-            let seeds = Seeds { first: seed_base, count: seeds, threads, by_operators: false, only_slabs: false };
+            let seeds = Seeds { first: seed_base, count: seeds, threads, by_operators: false, only_slabs: false, only_transactions: false };
             campaign::planted(&mistakes, seeds)?
         }
     };

@@ -28,6 +28,8 @@ pub struct Seeds {
     pub by_operators: bool,
     /// Whether those in which no rows move are skipped.
     pub only_slabs: bool,
+    /// Whether those in which no transaction spans shards are skipped.
+    pub only_transactions: bool,
 }
 
 /// How far a run over seeds is.
@@ -117,7 +119,12 @@ impl Pace {
         let done = place.playing.first().copied().unwrap_or(place.begun);
         let operators = if self.seeds.by_operators { " OPERATORS=1" } else { "" };
         let slabs = if self.seeds.only_slabs { " SLABS=1" } else { "" };
-        format!("make sim SEED_BASE={} SEEDS={}{operators}{slabs}", self.seeds.first.wrapping_add(done), self.seeds.count - done)
+        let transactions = if self.seeds.only_transactions { " TRANSACTIONS=1" } else { "" };
+        format!(
+            "make sim SEED_BASE={} SEEDS={}{operators}{slabs}{transactions}",
+            self.seeds.first.wrapping_add(done),
+            self.seeds.count - done
+        )
     }
 }
 
@@ -127,7 +134,7 @@ mod tests {
 
     #[test]
     fn what_was_interrupted_goes_on_where_a_seed_was_not_played_to_its_end() {
-        let pace = Pace::new(Seeds { first: 100, count: 10, threads: 2, by_operators: false, only_slabs: false });
+        let pace = Pace::new(Seeds { first: 100, count: 10, threads: 2, by_operators: false, only_slabs: false, only_transactions: false });
         assert_eq!(pace.rest(), "make sim SEED_BASE=100 SEEDS=10");
         assert_eq!((pace.begin(), pace.begin(), pace.begin()), (Some(0), Some(1), Some(2)));
         pace.place().playing.remove(&0);
@@ -137,8 +144,10 @@ mod tests {
 
     #[test]
     fn each_seed_is_played_once() -> Result<(), Failure> {
-        let (pace, played) =
-            (Pace::new(Seeds { first: u64::MAX, count: 50, threads: 2, by_operators: false, only_slabs: false }), Mutex::new(Vec::new()));
+        let (pace, played) = (
+            Pace::new(Seeds { first: u64::MAX, count: 50, threads: 2, by_operators: false, only_slabs: false, only_transactions: false }),
+            Mutex::new(Vec::new()),
+        );
         pace.over(|seed| {
             played.lock().unwrap_or_else(PoisonError::into_inner).push(seed);
             true

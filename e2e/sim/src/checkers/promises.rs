@@ -37,6 +37,11 @@ impl PromiseChecker {
         }
     }
 
+    /// The moment that all shards of the default table have promised, as `recovery.latest` has it.
+    pub(crate) fn latest_ms(&self, cluster: &Cluster) -> u64 {
+        cluster.shards.iter().map(|(shard, _)| self.promised.get(shard).copied().unwrap_or(0)).min().unwrap_or(0)
+    }
+
     /// Two leaves need a life that was lost before it promised anything.
     pub(crate) fn may_be_ambiguous(&self) -> Result<(), Violation> {
         let is_excused = self.has_unborn;

@@ -78,16 +78,22 @@ impl TransactionChecker {
         Ok(())
     }
 
-    /// Restores moments around decisions that all archives reach, finishes their transactions, and audits the default table.
-    pub(crate) fn check_restores(&mut self, cx: &mut Context, cluster: &Cluster, audit: Audit<'_>) -> Result<(), Violation> {
-        let decided: Vec<Hlc> = std::mem::take(&mut self.decided).into_values().collect();
+    /// Restores moments around decisions, up to `latest_ms`, finishes their transactions, and audits the default table.
+    pub(crate) fn check_restores(
+        &mut self,
+        cx: &mut Context,
+        cluster: &Cluster,
+        latest_ms: u64,
+        audit: Audit<'_>,
+    ) -> Result<(), Violation> {
+        let decided: Vec<Hlc> = std::mem::take(&mut self.decided).into_values().filter(|hlc| hlc.millis() < latest_ms).collect();
         // After clocks were set back, a write that follows a promise can carry an earlier time.
         let Some(bucket) = cluster.bucket.as_ref().filter(|_| cx.options.time_is_sound) else { return Ok(()) };
         let (store, now_ms) = (bucket.store.inner(), cx.now() / MILLI);
         for hlc in cx.rng.transactions.choose_multiple(decided, MOMENTS) {
-            let moment_ms = hlc.millis() + cx.rng.transactions.u64(..12) - 4;
+            let moment_ms = latest_ms.min(hlc.millis() + cx.rng.transactions.u64(..12) - 4);
             let Ok(plan) = plan_from(store, now_ms, Target::Time(moment_ms)) else { continue };
-            if plan.end.millis() < moment_ms || plan.shards.iter().any(|shard| shard.gap.is_some()) {
+            if plan.shards.iter().any(|shard| shard.gap.is_some()) {
                 continue;
             }
             let says = |why: String| Check::Transactions.says(format!("a restore to {} ms: {why}", moment_ms.saturating_sub(EPOCH_MILLIS)));

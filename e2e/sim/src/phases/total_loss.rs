@@ -195,7 +195,8 @@ fn lose_everything(sim: &mut Simulation, replaced: &[usize]) -> Result<bool, Vio
     restores::check_backups(&mut sim.cx, &sim.cluster, sim.control.admin.retention.take_backups())?;
     restores::check_around_splits(&sim.cx, &sim.cluster, &sim.checkers.replicas)?;
     restores::check_before_archive(&sim.cx, &sim.cluster)?;
-    sim.checkers.transactions.check_restores(&mut sim.cx, &sim.cluster, &|answer| sim.workloads.transactions.audit_restored(answer))?;
+    let (latest_ms, transactions) = (sim.checkers.promises.latest_ms(&sim.cluster), &sim.workloads.transactions);
+    sim.checkers.transactions.check_restores(&mut sim.cx, &sim.cluster, latest_ms, &|answer| transactions.audit_restored(answer))?;
     sim.cx.tell("every process and every disk is lost");
     for node in (0..sim.cluster.nodes.len()).filter(|node| !replaced.contains(node)) {
         if sim.cluster.nodes[node].host.is_some() {

@@ -152,6 +152,11 @@ impl Options {
         if self.durability.in_two_zones { (node % 2).to_string() } else { String::new() }
     }
 
+    /// Whether clients run transactions across shards, at a feature level that is sure to allow it.
+    pub fn reaches_transactions(&self) -> bool {
+        self.has_transactions && (self.starts_at_newest_level || self.has_pair())
+    }
+
     /// Whether two tables mirror each other.
     pub(crate) fn has_pair(&self) -> bool {
         self.streams.is_some_and(|streams| streams.pair.is_some())

@@ -44,16 +44,21 @@ impl Transactions {
         clients.chain(self.recoveries.values_mut()).for_each(|driver| driver.hear(token, outcome));
     }
 
-    /// A leader on this node has an old row.
+    /// This node is to finish a transaction.
     pub(crate) fn recover(&mut self, cx: &mut Context, cluster: &Cluster, node: usize, Recovery { table, slots, orphan }: Recovery) {
         self.recoveries.entry((node, slots, orphan.id())).or_insert_with(|| {
             cx.counts.transactions.recoveries += 1;
-            Driver::recovering(cx, cluster, Origin::new(cluster, node, table, CLIENTS), orphan, slots)
+            let origin = Origin::new(cx, cluster, node, table, CLIENTS);
+            Driver::recovering(cx, cluster, origin, orphan, slots)
         });
     }
 
     /// Each client and each recovery looks at its requests.
     pub(crate) fn step(&mut self, cx: &mut Context, cluster: &Cluster, clients: &Clients) {
+        let early = self.clients.iter_mut().flatten().filter_map(|(_, driver)| driver.early_recovery.take());
+        for (node, recovery) in early.filter(|(node, _)| cluster.nodes[*node].host.is_some()).collect::<Vec<_>>() {
+            self.recover(cx, cluster, node, recovery);
+        }
         self.recoveries.retain(|_, driver| driver.advance(cx, cluster).is_none());
         if let Err(violation) = self.step_clients(cx, cluster, clients) {
             cx.fail(violation);
@@ -85,7 +90,8 @@ impl Transactions {
     }
 
     fn begin(&mut self, cx: &mut Context, cluster: &Cluster, number: usize, is_closing: bool) -> Option<(Operation, Driver)> {
-        let (now, has_pair, rng) = (cx.now(), cx.options.has_pair(), &mut cx.rng.transactions);
+        let has_pair = cx.options.streams.is_some_and(|streams| streams.pair.is_some() && !streams.flushes_all);
+        let (now, rng) = (cx.now(), &mut cx.rng.transactions);
         let (node, is_reader) = (rng.usize(..cluster.nodes.len()), number == CLIENTS - 1);
         let table = if has_pair { PAIR[rng.usize(..PAIR.len())] } else { TableId::DEFAULT };
         let at = &cluster.nodes[node];
@@ -100,7 +106,8 @@ impl Transactions {
             (false, true) if !has_pair => self.bank.choose_read(rng, now),
             (_, true) => return None,
         };
-        let driver = Driver::new(cx, cluster, Origin::new(cluster, node, table, number), &operation, !is_closing);
+        let origin = Origin::new(cx, cluster, node, table, number);
+        let driver = Driver::new(cx, cluster, origin, &operation, !is_closing);
         Some((operation, driver))
     }
 

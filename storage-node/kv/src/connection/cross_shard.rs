@@ -133,6 +133,8 @@ pub enum Answer {
         hlc: Hlc,
         /// Whether the shard has anything to commit.
         has_effects: bool,
+        /// Whether the shard is a standby, so that its data may be old.
+        is_standby: bool,
         /// One for each call. They count only if the transaction commits.
         replies: Vec<Reply>,
     },

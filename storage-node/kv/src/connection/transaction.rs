@@ -383,8 +383,6 @@ pub(crate) fn part(call: &Call, view: &mut View<'_>) -> Result<Reply, Failure> {
     match result {
         Ok(reply) if matches!(call.spec.run, Run::Keyed { .. }) => Ok(reply),
         Ok(reply) => Ok(call.merge(vec![((0..call.key_positions().count()).collect(), reply)])),
-        // Amid a switchover, the other shards may still take their parts.
-        Err(Failure::Reply(error)) if error == ErrorReply::STANDBY && view.is_reserving() => Err(error.into()),
         // All of it together is too much: it is done whole, or not at all.
         Err(Failure::Reply(error)) if error != ErrorReply::TOO_MUCH_AT_ONCE || planted(Mistake::HalfTransaction) => {
             view.restore(before);

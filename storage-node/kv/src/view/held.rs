@@ -13,6 +13,7 @@ use crate::{
 };
 use bytes::Bytes;
 use std::{cell::Cell, collections::BTreeMap, sync::Arc};
+use strata_base::planted::{Mistake, planted};
 
 /// The memory of a held key or of a publication beside its own bytes. It also covers their lengths in an intent.
 const ITEM_BYTES: usize = 96;
@@ -114,6 +115,7 @@ impl<'a> View<'a> {
     /// Refuses an effect on the record of a held key. Whoever changes a payload writes its record, too.
     pub(super) fn check_effect_not_held(&self, effect: &Effect) -> Result<(), ReadError> {
         match effect {
+            Effect::Delete { .. } if planted(Mistake::SlabOverHeldKey) => Ok(()),
             Effect::Put { family: Family::Meta, key, .. } | Effect::Delete { family: Family::Meta, key } => self.check_not_held(key),
             Effect::DeleteRange { family: Family::Meta, from, to } if self.access.table.has_key_between(from, to) => {
                 Err(ReadError::Held(None))

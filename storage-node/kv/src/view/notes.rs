@@ -47,9 +47,13 @@ impl View<'_> {
         Ok(self.notes.role.unwrap_or_default())
     }
 
+    pub(crate) fn is_standby(&mut self) -> Result<bool, Failure> {
+        Ok(self.role()? == Role::Standby)
+    }
+
     /// Refuses a client's write to a standby. `is_write` is asked only where the shard may have a stream.
     pub(crate) fn check_role(&mut self, is_write: impl FnOnce() -> bool) -> Result<(), Failure> {
-        let is_refused = self.facts.may_stream && is_write() && self.role()? == Role::Standby;
+        let is_refused = self.facts.may_stream && is_write() && self.is_standby()?;
         if is_refused { Err(ErrorReply::STANDBY.into()) } else { Ok(()) }
     }
 

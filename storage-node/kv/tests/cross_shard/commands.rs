@@ -202,6 +202,17 @@ fn a_coordinator_that_lacks_memory_for_its_copies_changes_nothing() {
 }
 
 #[test]
+fn amid_a_switchover_no_transaction_writes_beside_a_shard_that_is_a_standby() {
+    let mut table = Table::sharded();
+    let first = table.leaders.values_mut().next().expect("there are three");
+    assert_eq!(crate::features::take_role(first, 1, strata_base::StreamRole::Standby), Ok(()));
+    for line in ["MULTI SET $0 a ; SET $1 b", "MULTI GET $0 ; SET $1 b"] {
+        assert!(table.ask(line).starts_with("Error(ErrorReply(\"READONLY"), "{line}");
+    }
+    assert_eq!(table.ask("MULTI GET $0 ; GET $1"), "Array([Null, Null])");
+}
+
+#[test]
 fn a_script_sorts_a_set_as_in_one_slot() {
     let script = "EVAL \"redis.call('get', KEYS[2]) return redis.call('sort', KEYS[1], 'by', 'nosort')\" 2 $0 $1";
     let [expected, found] = [Table::of(&[SlotRange::ONE]), Table::sharded()].map(|mut table| {

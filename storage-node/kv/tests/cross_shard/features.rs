@@ -265,7 +265,7 @@ fn one_large_hold_neither_waits_for_small_ones_nor_keeps_them_out() {
 }
 
 /// Gives the shard a role in the stream with this id.
-fn take_role(leader: &mut Leader, stream: u64, role: StreamRole) -> Result<(), Failure> {
+pub fn take_role(leader: &mut Leader, stream: u64, role: StreamRole) -> Result<(), Failure> {
     (leader.shard.facts.may_stream, leader.shard.facts.stream) = (true, stream);
     leader.run(|view| role::settle(view, &role::Wanted { stream, catalog_version: 1, role: Some(role), cut: None })).map(drop)
 }
@@ -282,13 +282,6 @@ fn only_a_clone_of_a_primary_discards_its_intents_to_become_a_standby() {
     assert_eq!(take_role(&mut clone, 1, StreamRole::Standby), Err(ReadError::Held(None).into()));
     assert_eq!(take_role(&mut clone, 2, StreamRole::Standby), Ok(()));
     assert!(!Holds::load(&clone.shard.tablet).expect("a map is always readable").has_rows());
-}
-
-#[test]
-fn a_standby_refuses_the_whole_transaction_and_not_only_its_own_writes() {
-    let mut leader = Leader::with(&[]);
-    assert_eq!(take_role(&mut leader, 1, StreamRole::Standby), Ok(()));
-    assert_eq!(leader.try_hold(1, transaction(None, &["GET a", "SET b 1"])), Err(strata_kv::ErrorReply::STANDBY.into()));
 }
 
 #[test]

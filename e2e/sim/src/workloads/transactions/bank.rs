@@ -9,7 +9,7 @@ use fastrand::Rng;
 use std::collections::BTreeSet;
 use strata_e2e::serializability::{self, Done, Place, VERSION, split_value};
 use strata_kv::{
-    Reply,
+    ErrorReply, Reply,
     command::{self, Call},
     connection::{
         cross_shard::Verdict,
@@ -89,6 +89,12 @@ fn multi(calls: impl IntoIterator<Item = Call>) -> Call {
     call(["multi"]).answer(&mut session, &node);
     calls.into_iter().for_each(|call| drop(session.take(call)));
     session.execute(&node).ok().and_then(|execution| execution.for_shard()).expect("the simulation's transactions are well-formed")
+}
+
+/// Whether the replies of a transaction are those of a table whose shards are all standbys: its reads, and a refusal for each write.
+fn is_refused_by_standby(replies: &[Reply]) -> bool {
+    replies.contains(&Reply::Error(ErrorReply::STANDBY))
+        && replies.iter().all(|reply| matches!(reply, Reply::Error(_) | Reply::Bulk(_) | Reply::Null))
 }
 
 /// The version and the balance in a reply.
@@ -203,6 +209,7 @@ impl Bank {
         }
         match (kind, verdict) {
             (kind, Verdict::Aborted(_) | Verdict::Retry(_) | Verdict::Committed(Reply::Error(_))) => self.count_writes(&kind, -1),
+            (kind, Verdict::Committed(Reply::Array(replies))) if is_refused_by_standby(&replies) => self.count_writes(&kind, -1),
             (_, Verdict::Unknown) | (Kind::Rename, _) => {}
             (Kind::Accounts(accounts), Verdict::Committed(reply)) => return self.judge_accounts(&accounts, reply, since, now),
             (Kind::Gather(branch), Verdict::Committed(found)) => {

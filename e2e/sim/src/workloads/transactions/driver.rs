@@ -13,15 +13,18 @@ use strata_base::{FeatureLevel, Hlc, SLOT_COUNT, SlotRange};
 use strata_kv::{
     Facts, Reply,
     command::{Call, Run},
-    connection::cross_shard::{self, CLOCK_BEHIND, Coordinator, Ended, Manner, Next, Plan, Request, Transaction, Verdict},
+    connection::cross_shard::{self, CLOCK_BEHIND, Coordinator, Ended, Manner, Next, Plan, Request, Step, Transaction, Verdict},
     format::intent::TransactionId,
     limits::HOLD_RENEWAL_MILLIS,
     protocol::slot::slot_of,
     view::holds::Orphan,
 };
-use strata_node::{host::Outcome, pipeline::retry::Attempts};
+use strata_node::{
+    host::{Outcome, Recovery},
+    pipeline::retry::Attempts,
+};
 
-/// A coordinator dies before one of so many requests, and stalls before one of so many rounds.
+/// A coordinator dies before one of so many requests, and stalls in two of so many rounds.
 const MISHAPS: u32 = 150;
 
 /// A client's call, or a recovery.
@@ -41,13 +44,33 @@ pub(super) struct Driver {
     renewal: u64,
     deadline: u64,
     verdict: Option<Verdict>,
+    /// The Holds of this attempt. The network delivers them once more after a stall.
+    holds: Vec<Request>,
+    has_stalled: bool,
+    /// A node that is to recover an intent while its Decide is under way, which must be safe at any time.
+    pub(super) early_recovery: Option<(usize, Recovery)>,
 }
 
 impl Driver {
     fn idle(cx: &Context, origin: Origin, may_fail: bool) -> Driver {
-        let (transaction, coordinator, round, parts, replies, verdict) = Default::default();
+        let (transaction, coordinator, round, parts, replies, verdict, holds, has_stalled, early_recovery) = Default::default();
         let deadline = cx.now() + PATIENCE;
-        Driver { origin, transaction, coordinator, round, parts, replies, may_fail, asleep_until: 0, renewal: 0, deadline, verdict }
+        Driver {
+            origin,
+            transaction,
+            coordinator,
+            round,
+            parts,
+            replies,
+            may_fail,
+            asleep_until: 0,
+            renewal: 0,
+            deadline,
+            verdict,
+            holds,
+            has_stalled,
+            early_recovery,
+        }
     }
 
     pub(super) fn new(cx: &mut Context, cluster: &Cluster, origin: Origin, operation: &Operation, may_fail: bool) -> Driver {
@@ -79,6 +102,11 @@ impl Driver {
         if cx.now() < self.asleep_until.max(cluster.nodes[self.origin.node].stalled_until) {
             return None;
         }
+        if std::mem::take(&mut self.has_stalled) {
+            self.holds.iter().for_each(|request| drop(self.send(cx, cluster, request)));
+            self.asleep_until = cx.now() + 10 * MILLI;
+            return None;
+        }
         if let Some(coordinator) = self.coordinator.as_ref().filter(|_| cx.now() >= self.renewal) {
             self.renewal = cx.now() + HOLD_RENEWAL_MILLIS * MILLI;
             coordinator.renewals().iter().for_each(|request| drop(self.send(cx, cluster, request)));
@@ -98,7 +126,8 @@ impl Driver {
 
     fn begin_attempt(&mut self, cx: &mut Context, cluster: &Cluster) -> Next {
         let transaction = self.transaction.as_ref().expect("only transactions make attempts");
-        (self.parts, self.replies, self.renewal) = (Vec::new(), Vec::new(), cx.now() + HOLD_RENEWAL_MILLIS * MILLI);
+        (self.parts, self.replies, self.holds) = Default::default();
+        self.renewal = cx.now() + HOLD_RENEWAL_MILLIS * MILLI;
         match self.plan(cluster, &transaction.first_part()) {
             Some(plan) => Coordinator::begin(TransactionId(cx.rng.transactions.u128(..)), plan, transaction.manner),
             None => Next::End(Verdict::Retry(transaction.manner), Vec::new()),
@@ -134,7 +163,9 @@ impl Driver {
         }
         let round: Vec<Sent> = requests.iter().map(|request| self.send(cx, cluster, request)).collect();
         let Some(verdict) = verdict else {
-            self.asleep_until = if fails(cx) { cx.now() + cx.rng.transactions.u64(..1_500 * MILLI) } else { 0 };
+            self.has_stalled = fails(cx) || fails(cx);
+            self.asleep_until = if self.has_stalled { cx.now() + cx.rng.transactions.u64(..2_000 * MILLI) } else { 0 };
+            requests.into_iter().for_each(|request| self.note(cx, cluster, request));
             (self.coordinator, self.round) = (coordinator, round);
             return None;
         };
@@ -147,6 +178,19 @@ impl Driver {
         self.parts.last().into_iter().for_each(|part| _ = transaction.declare(part));
         self.asleep_until = cx.now() + cx.rng.transactions.u64(..20 * MILLI);
         (cx.now() >= self.deadline).then_some(Verdict::Retry(transaction.manner))
+    }
+
+    /// Remembers what may follow from a request that was sent.
+    fn note(&mut self, cx: &mut Context, cluster: &Cluster, request: Request) {
+        match &request.step {
+            Step::Hold { .. } => self.holds.push(request),
+            Step::Decide { slots, .. } if self.may_fail && cx.rng.transactions.bool() => {
+                let (node, orphan) = (self.origin.node, Orphan::Intent(request.id, request.slot));
+                let route = slots.first().and_then(|slot| self.origin.route(cluster, *slot));
+                self.early_recovery = route.map(|route| (node, Recovery { table: route.table, slots: route.slots, orphan }));
+            }
+            _ => {}
+        }
     }
 
     /// What follows once a part is held.

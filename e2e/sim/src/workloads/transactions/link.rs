@@ -27,11 +27,13 @@ pub(super) struct Origin {
     life: u64,
     table: TableId,
     client: usize,
+    /// Whether its calls reach all nodes. So a leader that is cut off takes part in transactions with the others.
+    passes_cuts: bool,
 }
 
 impl Origin {
-    pub(super) fn new(cluster: &Cluster, node: usize, table: TableId, client: usize) -> Origin {
-        Origin { node, life: cluster.nodes[node].life, table, client }
+    pub(super) fn new(cx: &mut Context, cluster: &Cluster, node: usize, table: TableId, client: usize) -> Origin {
+        Origin { node, life: cluster.nodes[node].life, table, client, passes_cuts: cx.rng.transactions.u8(..4) > 0 }
     }
 
     pub(super) fn lives(self, cluster: &Cluster) -> bool {
@@ -118,8 +120,8 @@ impl Sent {
         let to = cluster.node_of(route.leader?).filter(|to| cluster.nodes[*to].host.is_some())?;
         let (now, is_forwarded, rng) = (cx.now(), to != from.node, &mut cx.rng.transactions);
         let breaks = is_forwarded && now < cx.options.trouble_micros && rng.u8(..60) == 0;
-        let arrives = !is_forwarded || (cluster.network.carries(from.node, to) && !(breaks && rng.bool()));
-        let is_answered = !is_forwarded || (arrives && !breaks && cluster.network.carries(to, from.node));
+        let arrives = !is_forwarded || ((from.passes_cuts || cluster.network.carries(from.node, to)) && !(breaks && rng.bool()));
+        let is_answered = !is_forwarded || (arrives && !breaks && (from.passes_cuts || cluster.network.carries(to, from.node)));
         let delay = if breaks && rng.bool() { rng.u64(..1_500 * MILLI) } else { rng.u64(50..2 * MILLI) };
         let (tag, token, lost_after) = (self.attempts.begin(is_forwarded), TOKENS | rng.u64(1..TOKENS), rng.u64(..100 * MILLI));
         let (call, is_beside_queue, room) = (self.call.clone(), !self.call.spec.is_write(), ReplyRoom::default());

@@ -81,6 +81,7 @@ struct Held {
     slot: u16,
     permit: Permit,
     has_effects: bool,
+    is_standby: bool,
 }
 
 /// The round that is under way. From Prepare on it carries the reply.
@@ -144,7 +145,11 @@ impl Coordinator {
     /// Commits all calls so far. A shard that would have to move its HLC too far refuses to prepare, while it still may.
     pub fn commit(self, reply: Reply) -> Next {
         let anchor = self.anchor().map(|held| held.slot);
-        let request = |&Held { slot, permit, has_effects }: &Held| match anchor {
+        // Amid a switchover, some shards take writes while others refuse them, or still lack those of the old primary.
+        if anchor.is_some() && self.held.iter().any(|held| held.is_standby) {
+            return self.abort(Verdict::Aborted(Reply::Error(ErrorReply::STANDBY)));
+        }
+        let request = |&Held { slot, permit, has_effects, .. }: &Held| match anchor {
             Some(anchor) if has_effects => self.ordered(slot, Step::Prepare { permit, anchor }),
             _ => self.unordered(slot, Step::Release { permit }),
         };
@@ -180,7 +185,10 @@ impl Coordinator {
             Phase::Decide(_) if outcomes == [Outcome::Unknown] => Next::End(Verdict::Unknown, Vec::new()),
             Phase::Decide(reply) if is_done => {
                 let (slots, anchor) = (self.intents(), self.anchor().map(|held| held.slot));
-                self.resolve(reply, &slots, anchor)
+                match self.resolve(reply, &slots, anchor) {
+                    Next::Ask(next, requests) if planted(Mistake::ReplyBeforeResolve) => next.reply_early(requests),
+                    next => next,
+                }
             }
             Phase::Fail(_) | Phase::Prepare(_) | Phase::Decide(_) => self.abort(self.verdict_after(&outcomes)),
             Phase::Resolve(reply, anchor) if is_done => {
@@ -202,8 +210,8 @@ impl Coordinator {
         for (&(slot, _), outcome) in plan.parts[replies.len()..].iter().zip(outcomes) {
             self.held.retain(|held| held.slot != slot);
             match outcome {
-                Outcome::Answer(Answer::Held { permit, has_effects, replies: of_part, .. }) => {
-                    self.held.push(Held { slot, permit, has_effects });
+                Outcome::Answer(Answer::Held { permit, has_effects, is_standby, replies: of_part, .. }) => {
+                    self.held.push(Held { slot, permit, has_effects, is_standby });
                     replies.push(of_part);
                 }
                 failure => {
@@ -239,11 +247,13 @@ impl Coordinator {
 
     fn resolve(self, reply: Reply, slots: &[u16], anchor: Option<u16>) -> Next {
         let mut requests: Vec<Request> = slots.iter().map(|slot| self.ordered(*slot, Step::Resolve)).collect();
-        if planted(Mistake::ReplyBeforeResolve) {
-            return Next::End(Verdict::Committed(reply), requests);
-        }
         requests.extend(anchor.filter(|_| planted(Mistake::EarlyForget)).map(|slot| self.ordered(slot, Step::Forget)));
         self.ask(Phase::Resolve(reply, anchor.filter(|_| !slots.is_empty())), requests)
+    }
+
+    /// See [`Mistake::ReplyBeforeResolve`].
+    fn reply_early(self, requests: Vec<Request>) -> Next {
+        Next::End(if let Phase::Resolve(reply, _) = self.phase { Verdict::Committed(reply) } else { Verdict::Unknown }, requests)
     }
 
     /// Releases what is held, and what may be held in these other shards.

@@ -59,13 +59,15 @@ fn hold((id, permit): (TransactionId, Option<Permit>), call: &Call, is_shared: b
     if hold.keys.iter().any(|key| view.is_foreign_client_key(key)) || (is_shared && has_effects) {
         return Ok(LOST);
     }
+    let (hlc, is_standby) = (view.last_hlc(), view.is_standby()?);
+    let held = |replies: Vec<Reply>| Answer::Held { permit, hlc, has_effects, is_standby, replies };
     Ok(match reply {
         // It waits in line for all holds, or small ones could keep a large one out for ever.
         Reply::Array(_) if !view.holds().has_room_for(id, hold.bytes) => return Err(ReadError::Held(None).into()),
         Reply::Array(replies) if is_shared && planted(Mistake::ReaderReleasedEarly) => {
-            (Answer::Held { permit, hlc: view.last_hlc(), has_effects, replies }, Some(Transition::Grant(Hold { keys: [].into(), ..hold })))
+            (held(replies), Some(Transition::Grant(Hold { keys: [].into(), ..hold })))
         }
-        Reply::Array(replies) => (Answer::Held { permit, hlc: view.last_hlc(), has_effects, replies }, Some(Transition::Grant(hold))),
+        Reply::Array(replies) => (held(replies), Some(Transition::Grant(hold))),
         _ => {
             view.require_tick_for(draft);
             (Answer::WatchFailed, None)

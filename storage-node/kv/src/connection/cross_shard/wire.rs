@@ -244,8 +244,9 @@ impl Answer {
     pub fn into_reply(self) -> Reply {
         let number = |number: u64| Reply::Integer(number.cast_signed());
         match self {
-            Answer::Held { permit, hlc, has_effects, replies } => {
-                Reply::Array(vec![number(permit.0), number(hlc.as_u64()), Reply::Boolean(has_effects), Reply::Array(replies)])
+            Answer::Held { permit, hlc, has_effects, is_standby, replies } => {
+                let [has_effects, is_standby] = [has_effects, is_standby].map(Reply::Boolean);
+                Reply::Array(vec![number(permit.0), number(hlc.as_u64()), has_effects, is_standby, Reply::Array(replies)])
             }
             // The reply of any transaction whose watch has failed.
             Answer::WatchFailed => Reply::NullArray,
@@ -264,10 +265,16 @@ impl Outcome {
             Reply::NullArray => Some(Answer::WatchFailed),
             Reply::Integer(number) => Some(Answer::Done(hlc(number))),
             Reply::Bulk(text) => WORDS.into_iter().find(|(_, word)| text == word).map(|(answer, _)| answer),
-            Reply::Array(parts) => match <[Reply; 4]>::try_from(parts) {
-                Ok([Reply::Integer(permit), Reply::Integer(number), Reply::Boolean(has_effects), Reply::Array(replies)]) => {
-                    Some(Answer::Held { permit: Permit(permit.cast_unsigned()), hlc: hlc(number), has_effects, replies })
-                }
+            Reply::Array(parts) => match <[Reply; 5]>::try_from(parts) {
+                Ok(
+                    [
+                        Reply::Integer(permit),
+                        Reply::Integer(number),
+                        Reply::Boolean(has_effects),
+                        Reply::Boolean(is_standby),
+                        Reply::Array(replies),
+                    ],
+                ) => Some(Answer::Held { permit: Permit(permit.cast_unsigned()), hlc: hlc(number), has_effects, is_standby, replies }),
                 _ => None,
             },
             _ => None,
