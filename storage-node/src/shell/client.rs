@@ -4,7 +4,6 @@ pub mod access;
 pub(super) mod blocked_keys;
 pub mod cluster_settings;
 pub(super) mod completions;
-pub mod conflicts;
 pub mod connection;
 pub mod eviction;
 pub mod latencies;

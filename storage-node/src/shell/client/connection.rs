@@ -498,19 +498,6 @@ impl Connection {
         }))
     }
 
-    /// Every library of functions, or why there is none to be had.
-    async fn libraries(&mut self) -> Result<Reply, Reply> {
-        match self.route_in_table(Port::Plain, scripting::libraries_call()).await {
-            refusal @ Reply::Error(_) => Err(refusal),
-            libraries => Ok(libraries),
-        }
-    }
-
-    /// Whether its calls may take any keys of its table.
-    fn spans_shards(&self, routes: &RouteTable) -> bool {
-        self.session.port == Port::Plain && self.router.spans_shards(routes)
-    }
-
     /// The port whose manners a call is answered with. Libraries lie in one shard of the table, and whoever loads one on every node means the cluster.
     fn port_for(&self, call: &Call) -> Port {
         if call.spec.keys == Keys::LIBRARIES { Port::Plain } else { self.session.port }

@@ -1,5 +1,7 @@
 //! What a node tells its connections.
 
+mod conflicts;
+
 use super::{
     access::ClientAccess, blocked_keys::BlockedKeys, cluster_settings::Shared, connection::withdrawals::Withdrawals, latencies::Latencies,
     local_node::Local, registry::Clients,
@@ -69,7 +71,7 @@ pub struct ClientCounters {
     /// The transactions across shards that it has coordinated.
     pub transactions: super::router::TransactionCounts,
     /// Where commands have met such transactions, on the shards that it leads.
-    pub conflicts: super::conflicts::Conflicts,
+    pub conflicts: conflicts::Conflicts,
     /// How long commands took.
     pub latencies: Latencies,
 }

@@ -31,6 +31,14 @@ pub(super) struct CheckedLibraries {
 }
 
 impl Connection {
+    /// Every library of functions, or why there is none to be had.
+    pub(super) async fn libraries(&mut self) -> Result<Reply, Reply> {
+        match self.route_in_table(Port::Plain, scripting::libraries_call()).await {
+            refusal @ Reply::Error(_) => Err(refusal),
+            libraries => Ok(libraries),
+        }
+    }
+
     /// Puts a script in place of its hash. Every call passes here, so that no change of libraries is missed.
     pub(super) fn resolve_script(&mut self, call: Call, pipeline: &mut Pipeline) -> Call {
         if call.spec.keys == Keys::LIBRARIES && call.spec.is_write() {

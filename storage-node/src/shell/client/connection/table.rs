@@ -1,7 +1,7 @@
 //! The table of a connection: that of its user, and its successor when it is replaced.
 
 use super::{Connection, Pipeline};
-use crate::limits;
+use crate::{limits, routes::RouteTable};
 use bytes::{Bytes, BytesMut};
 use std::io;
 use strata_kv::{
@@ -13,6 +13,11 @@ use strata_kv::{
 impl Connection {
     fn wanted_table(&self) -> &Bytes {
         if self.session.table.is_empty() { &self.node.default_table } else { &self.session.table }
+    }
+
+    /// Whether its calls may take any keys of its table.
+    pub(super) fn spans_shards(&self, routes: &RouteTable) -> bool {
+        self.session.port == Port::Plain && self.router.spans_shards(routes)
     }
 
     /// Whether the router has the table that the session's calls are for.

@@ -28,7 +28,7 @@ pub struct Conflicts {
 }
 
 impl Conflicts {
-    pub(super) fn note(&self, table: TableId, meta_key: Option<&[u8]>, waits: bool) {
+    pub(in crate::shell::client) fn note(&self, table: TableId, meta_key: Option<&[u8]>, waits: bool) {
         self.count.fetch_add(1, Relaxed);
         self.waits.fetch_add(u64::from(waits), Relaxed);
         let Some(key) = meta_key.and_then(record::user_key).map(|key| &key[..key.len().min(SHOWN_BYTES_MAX)]) else { return };
