@@ -11,7 +11,10 @@ use crate::{
     violation::{Violation, must_live},
     workloads::clients,
 };
-use strata_archive::format::layout::Name;
+use strata_archive::{
+    format::layout::Name,
+    store::{FaultyObjects, MemoryObjects, Request, SimulatedObjects},
+};
 use strata_base::FeatureLevel;
 
 /// How long nodes take to notice the loss, and their last uploads to land, in microseconds.
@@ -65,6 +68,9 @@ fn empty_bucket(sim: &mut Simulation) -> Result<(), Violation> {
     delete(sim, |name| matches!(name, Name::Owner | Name::Cluster(..)));
     sim.workloads.clients.close_with(clients::probes(&sim.cluster));
     sim.run_to(sim.cx.now() + NOTICED)?;
+    // A request from the time of the faults may land a minute late. Operators would rightly refuse the path that it has written to.
+    let landed_ms = sim.cx.now() / MILLI + FaultyObjects::<MemoryObjects>::LATE_MS_MAX;
+    sim.cluster.bucket.iter().for_each(|bucket| drop(bucket.store.answer(landed_ms, Request::get(layout().key(Name::Owner)))));
     delete(sim, |name| !matches!(name, Name::Segment(..)));
     sim.cluster.bucket.iter().for_each(|bucket| bucket.store.inner().forget_deleted());
     sim.control.admin.retention.take_backups();
