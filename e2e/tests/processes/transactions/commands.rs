@@ -7,7 +7,7 @@ use strata_e2e::{
     failure::Failure,
     harness::{
         info::Info,
-        node_process::built,
+        node_process::node_binary,
         process::{Options, ProcessCluster},
         resp::Connection,
         wait,
@@ -118,7 +118,7 @@ fn the_tests_of_redis_pass_on_the_plain_port() -> Result<(), Failure> {
         found(&scene.cluster).await?;
         let mut command = tokio::process::Command::new(home().join("conformance"));
         command.args(units.split_whitespace()).env("PORT", scene.cluster.ports(0).plain.to_string());
-        command.env("STRATA_NODE_BIN", built("strata-node")?).stdin(Stdio::null()).kill_on_drop(true);
+        command.env("STRATA_NODE_BIN", node_binary()?).stdin(Stdio::null()).kill_on_drop(true);
         let status = command.status().await.map_err(Failure::of("run e2e/conformance"))?;
         Failure::unless(status.success(), || "some of the tests fail: see above".to_owned())
     })
