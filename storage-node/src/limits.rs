@@ -547,6 +547,9 @@ pub const USES_BYTES_MAX: usize = 256 << 10;
 /// Values that one shard brings home at the same time, since commands need them.
 pub const THAWS_MAX: usize = 64;
 
+/// For so long a refused command keeps rows from moving out, in milliseconds. That leaves its client time to repeat it.
+pub const PIN_MILLIS: u64 = 2 * COMMAND_DEADLINE_MILLIS;
+
 /// For so many ticks a shard that must be rid of its holds refuses new transactions. Then it admits them for as long.
 pub const DRAIN_TICKS: u64 = 20;
 

@@ -256,10 +256,7 @@ fn values_beyond_the_largest_frame_leave_a_disk_that_is_nearly_full() -> Result<
         disk.fill_up(500 << 20)?;
         scene.cluster.restart(0).await?;
         let mut client = start(scene).await?;
-        for first in (0..MEMBERS).step_by(500) {
-            let members: String = (first..first + 500).map(|number| format!(" {number:0900}")).collect();
-            expect(&mut client, &format!("SADD set{members}"), 500).await?;
-        }
+        add_members(&mut client).await?;
         for part in 0..FILM_MIB {
             ask::<usize>(&mut client, &format!("SETRANGE film {} {}", part << 20, "a".repeat(1 << 20))).await?;
         }
@@ -269,6 +266,35 @@ fn values_beyond_the_largest_frame_leave_a_disk_that_is_nearly_full() -> Result<
         a_repeated_read_brings_the_string_home(&mut client).await?;
         scene.cluster.kill(0);
         Ok(())
+    })
+}
+
+async fn add_members(client: &mut RedisClient) -> Result<(), Failure> {
+    for first in (0..MEMBERS).step_by(500) {
+        let members: String = (first..first + 500).map(|number| format!(" {number:0900}")).collect();
+        expect(client, &format!("SADD set{members}"), 500).await?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_write_that_needs_many_round_trips_is_not_outrun_by_walks() -> Result<(), Failure> {
+    let options = Options { settings: options().settings, ..Options::one_node(1) };
+    play_archived("a_write_that_needs_many_round_trips_is_not_outrun_by_walks", options, async |scene, ground| {
+        let mut client = start(scene).await?;
+        add_members(&mut client).await?;
+        tier_rows(&scene.cluster, true).await?;
+        until_cold(&scene.cluster, |rows| rows == MEMBERS as u64).await?;
+        ground.proxy.set_delay(Duration::from_millis(400));
+        let sort = command("SORT set ALPHA LIMIT 0 2 STORE {set}first");
+        let stored = wait::until(MOVED_DEADLINE, "all members are home at once", async || client.ask(&sort).await).await?;
+        Failure::unless(stored == Value::Int(2), || format!("SORT says {stored:?}"))?;
+        let [_, writes] = requests(&scene.cluster).await?;
+        say(format!("a write that reads {MEMBERS} cold members: {writes} requests"));
+        ground.proxy.set_delay(Duration::ZERO);
+        // The pin has ended, so they leave again.
+        expect(&mut client, &format!("SADD set {MEMBERS:0900}"), 1).await?;
+        until_cold(&scene.cluster, |rows| rows > MEMBERS as u64).await
     })
 }
 

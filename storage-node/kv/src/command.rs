@@ -484,6 +484,14 @@ impl Call {
         }
     }
 
+    /// A checksum of its name and its first key. A shard knows a refused command by it when it comes again.
+    pub fn checksum(&self) -> u32 {
+        let mut hasher = crc32fast::Hasher::new();
+        hasher.update(self.spec.name.as_bytes());
+        self.key_positions().take(1).for_each(|position| hasher.update(&self.arguments[position]));
+        hasher.finalize()
+    }
+
     /// Evaluates the call in a shard; a failure of the store is told apart from the client's mistakes. Either way a call that fails has no effects:
     /// what it had written by then is undone.
     pub fn try_evaluate(&self, view: &mut View<'_>) -> Result<Reply, Failure> {

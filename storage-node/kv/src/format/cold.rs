@@ -6,7 +6,10 @@
 //! frame           version(1)=1 key_length(4) meta_key, then for each record under the payload's id: key_length(4) key value_length(4) value
 //! ```
 
-use super::{record::Stub, slab};
+use super::{
+    record::{Prefix, Stub},
+    slab,
+};
 use crate::Family;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use std::sync::Arc;
@@ -186,7 +189,13 @@ impl Wanted {
 
     /// Whether it is a slab of a payload's rows, and not of records.
     pub fn has_elements(&self) -> bool {
-        self.is_slab() && matches!(slab::split_index_key(self.key()), Some((Family::Data, _)))
+        self.payload().is_some()
+    }
+
+    /// The payload whose rows it has, if it is such a slab.
+    pub(crate) fn payload(&self) -> Option<Prefix> {
+        let (family, last) = slab::split_index_key(self.key()).filter(|_| self.is_slab())?;
+        Prefix::of(last).filter(|_| family == Family::Data)
     }
 
     /// The key of the record or summary that names the frame.

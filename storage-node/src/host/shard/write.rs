@@ -36,6 +36,7 @@ use strata_kv::{
     Overlay,
     connection::watches::Tickets,
     format::{cold::Wanted, record::Stub},
+    upkeep::tiering::Pins,
 };
 use strata_raft_group::Place;
 use thaw::Thawing;
@@ -84,6 +85,7 @@ pub(super) struct WriteState<T> {
     thaws: BTreeMap<Stub, Thawing>,
     failed_thaws: thaw::FailedThaws,
     pub(super) seeds: thaw::Seeds,
+    pins: Pins,
     /// Values that the refused commands of pipelines will need, each with the deadline of its command in monotonic milliseconds.
     thaws_ahead: VecDeque<(Wanted, u64)>,
 }
@@ -116,6 +118,7 @@ impl<T> WriteState<T> {
             thaws: BTreeMap::new(),
             failed_thaws: thaw::FailedThaws::default(),
             seeds: thaw::Seeds::default(),
+            pins: Pins::default(),
             thaws_ahead: VecDeque::new(),
         }
     }

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::format::{
     cold::Frame,
-    record::Stub,
+    record::{Prefix, Stub},
     slab::{self, Row, Summary},
 };
 use bytes::Bytes;
@@ -50,6 +50,11 @@ impl Run {
     /// The number of summaries that it reads and writes.
     pub fn summaries(&self) -> usize {
         self.old.len() + self.new.len()
+    }
+
+    /// The payload whose rows it moves; none for records.
+    pub(super) fn payload(&self) -> Option<Prefix> {
+        self.owner.as_ref().and_then(|_| Prefix::of(&self.new[0].0.last))
     }
 
     /// The segments of the slabs that it replaces.

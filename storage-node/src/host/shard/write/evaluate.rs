@@ -362,6 +362,7 @@ impl<T> Replica<T> {
     ) {
         let ((hlc, mut queued, mut reply), is_idle) = (done, evaluation.effects.is_empty());
         cx.count_lookups(&evaluation);
+        self.writes.pins.on_evaluated(&queued.command.call);
         // A write of one key counts as its use.
         if let Some(uses) = self.uses.as_ref().filter(|_| is_idle || queued.command.call.key_positions().nth(1).is_some()) {
             uses.note(std::mem::take(&mut evaluation.used));

@@ -115,7 +115,8 @@ impl<T> Replica<T> {
         if has_just_failed || !self.may_step(cx) || !cx.may_maintain(purpose) || self.writes.prefetches.is_running(purpose) {
             return None;
         }
-        let reader = self.writes.prefetches.reader(purpose, &*tablet);
+        let unpinned = self.without_pinned(cx, step);
+        let (step, reader) = (unpinned.as_ref().unwrap_or(step), self.writes.prefetches.reader(purpose, &*tablet));
         let lead_ms = if let Maintenance::Stream { lead_ms, .. } = step { *lead_ms } else { 0 };
         let hlc = self.writes.hlc.next(cx.env.now_ms + lead_ms);
         let round = self.writes.overlay.begin_round();

@@ -205,6 +205,7 @@ impl<T> Replica<T> {
             return cx.env.done(queued.command.token, Outcome::Reply(Reply::Error(error)));
         }
         queued.command.room.halt_for_thaw();
+        self.writes.pins.on_refused(&queued.command.call, &wanted, cx.env.now.monotonic_ms + limits::PIN_MILLIS);
         // Its other keys or members may be cold too, so it is refused like those behind it. A woken command must not pass its turn on.
         let call = &queued.command.call;
         let may_need_more =
@@ -292,6 +293,17 @@ impl<T> Replica<T> {
         self.writes.thaws.insert(stub, Thawing::Asked { wanted: wanted.clone(), memory });
         cx.feed(Feed::FetchFrame { shard: self.shard, stub, call: Box::new(call) });
         true
+    }
+
+    /// The step without the rows that commands have [pinned](tiering::Pins), if it has any. A full disk would stop those commands, too.
+    pub(super) fn without_pinned(&mut self, cx: &LoopContext<'_, T>, step: &Maintenance) -> Option<Maintenance> {
+        let Maintenance::MoveOut(step) = step else { return None };
+        let ((number, segment, runs), pins) = (&**step, &mut self.writes.pins);
+        pins.lapse(cx.env.now.monotonic_ms);
+        if cx.is_near_reserve() || !runs.iter().any(|run| pins.keeps(run)) {
+            return None;
+        }
+        Some(Maintenance::MoveOut(Arc::new((*number, segment.clone(), runs.iter().filter(|run| !pins.keeps(run)).cloned().collect()))))
     }
 
     /// Proposes what is here, now or at the next tick, and asks for more.

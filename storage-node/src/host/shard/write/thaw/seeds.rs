@@ -30,6 +30,5 @@ fn checksum(call: &Call) -> Option<u32> {
     const DRAWING: [&str; 4] = ["spop", "srandmember", "hrandfield", "zrandmember"];
     let (name, group) = (call.spec.name, call.spec.group);
     let may_draw = ["scripting", "transactions"].contains(&group) || DRAWING.iter().any(|drawing| name.eq_ignore_ascii_case(drawing));
-    let key = call.key_positions().next().map_or(&[][..], |position| &call.arguments[position]);
-    may_draw.then(|| crc32c::crc32c_append(crc32c::crc32c(name.as_bytes()), key))
+    may_draw.then(|| call.checksum())
 }
