@@ -5,16 +5,20 @@
 //! it. `GET #` is the element itself, and BY a pattern without `*`, as in `BY nosort`, leaves the elements in the order that they have. With STORE the destination becomes
 //! a list of them, whatever it held before, and the reply is their number.
 //!
-//! Where hash tags spread keys over slots, further keys may lie in other shards: patterns with `*` are refused there.
+//! Where hash tags spread keys over slots, further keys may lie in other shards. There a pattern with `*` needs a transaction across shards.
+
+mod pattern;
 
 use super::{Call, Further, Keys, Run, Spec, Split};
 use crate::{
-    ErrorReply, Failure, Reply, Side, View,
+    ErrorReply, Failure, ReadError, Reply, Side, View,
     format::record::{Body, Kind, Record},
     limits,
     protocol::number,
+    view::scripts::Reach,
 };
 use bytes::Bytes;
+use pattern::{Pattern, look_up_all};
 use std::ops::ControlFlow;
 
 /// The row of SORT.
@@ -44,7 +48,14 @@ impl Call {
         }
     }
 
-    /// Whether its reply may depend on [that](Call::with_script_order).
+    /// Whether it is a SORT that may look up keys which it does not name.
+    pub(crate) fn has_key_patterns(&self) -> bool {
+        let names_keys =
+            |pair: &[Bytes]| (pair[0].eq_ignore_ascii_case(b"by") || pair[0].eq_ignore_ascii_case(b"get")) && pair[1].contains(&b'*');
+        matches!(self.spec.name, "sort" | "sort_ro") && self.arguments.windows(2).skip(2).any(names_keys)
+    }
+
+    /// Whether its reply may depend on [the order of scripts](Call::with_script_order).
     pub(crate) fn needs_script_order(&self) -> bool {
         let is_in_script = std::ptr::eq(self.spec, &IN_SCRIPT) || std::ptr::eq(self.spec, &READ_ONLY_IN_SCRIPT);
         is_in_script && self.arguments.iter().any(|word| word.eq_ignore_ascii_case(b"by"))
@@ -59,45 +70,6 @@ enum Order<'a> {
     By(Pattern<'a>),
     /// The one that the collection has.
     Own,
-}
-
-/// What is looked up for an element.
-#[derive(Clone, Copy)]
-enum Pattern<'a> {
-    /// The element itself.
-    Element,
-    /// A pattern without `*` names nothing.
-    Nothing,
-    /// The string at a key, or a field of the hash there; the element stands between the two parts of the key.
-    Key { before: &'a [u8], after: &'a [u8], field: Option<&'a [u8]> },
-}
-
-impl<'a> Pattern<'a> {
-    fn of(text: &'a [u8]) -> Pattern<'a> {
-        let Some(star) = text.iter().position(|byte| *byte == b'*') else {
-            return if text == b"#" { Pattern::Element } else { Pattern::Nothing };
-        };
-        let (before, rest) = (&text[..star], &text[star + 1..]);
-        let arrow = rest.windows(2).position(|bytes| bytes == b"->").filter(|arrow| arrow + 2 < rest.len());
-        let (after, field) = arrow.map_or((rest, None), |arrow| (&rest[..arrow], Some(&rest[arrow + 2..])));
-        Pattern::Key { before, after, field }
-    }
-
-    /// What it names for an element, if that exists and is of the right type.
-    fn look_up(self, element: &Bytes, view: &mut View<'_>) -> Result<Option<Bytes>, Failure> {
-        let (before, after, field) = match self {
-            Pattern::Element => return Ok(Some(element.clone())),
-            Pattern::Nothing => return Ok(None),
-            Pattern::Key { before, after, field } => (before, after, field),
-        };
-        let key = [before, element, after].concat();
-        let Some(record) = view.load(&key)? else { return Ok(None) };
-        match field {
-            None => view.read_string(&key, &record),
-            Some(field) if is_of(&record, Kind::Hash) => view.load_hash(&key).and_then(|hash| view.field(&hash, field)),
-            Some(_) => Ok(None),
-        }
-    }
 }
 
 fn is_of(record: &Record, kind: Kind) -> bool {
@@ -145,9 +117,10 @@ pub(super) fn evaluate_without_store(arguments: &[Bytes], view: &mut View<'_>) -
     sort(&arguments[1], &options, view).map(Reply::Array)
 }
 
-fn parse_options<'a>(arguments: &'a [Bytes], takes_store: bool, view: &View<'_>) -> Result<Options<'a>, ErrorReply> {
-    const REFUSED: ErrorReply =
-        ErrorReply::fixed("ERR patterns of SORT name keys of other slots, which only a cluster with spec.slots: One has in one place");
+fn parse_options<'a>(arguments: &'a [Bytes], takes_store: bool, view: &View<'_>) -> Result<Options<'a>, Failure> {
+    const REFUSED: ErrorReply = ErrorReply::fixed(
+        "ERR patterns of SORT name keys of other slots: use the plain port of a table with transactions: Table, or one with slots: One",
+    );
     let mut options = Options {
         order: Order::Themselves,
         is_by_bytes: false,
@@ -162,9 +135,11 @@ fn parse_options<'a>(arguments: &'a [Bytes], takes_store: bool, view: &View<'_>)
         view.rights.as_ref().is_none_or(|rights| rights.allow_with_any_key(spec.name, arguments, view.level()))
     };
     let pattern = |option: &str, text: &'a [u8]| match Pattern::of(text) {
-        Pattern::Key { .. } if !view.keyspace().is_one_slot => Err(REFUSED),
+        Pattern::Key { .. } if !view.keyspace().is_one_slot => {
+            Err(if matches!(view.reach, Reach::SlotForNow) { Failure::Read(ReadError::OtherSlots) } else { REFUSED.into() })
+        }
         Pattern::Key { .. } if !may_read_any_key() => {
-            Err(ErrorReply::new(format!("ERR {option} option of SORT denied due to insufficient ACL permissions.")))
+            Err(ErrorReply::new(format!("ERR {option} option of SORT denied due to insufficient ACL permissions.")).into())
         }
         pattern => Ok(pattern),
     };
@@ -194,7 +169,7 @@ fn parse_options<'a>(arguments: &'a [Bytes], takes_store: bool, view: &View<'_>)
                 options.shown.push(pattern("GET", text)?);
                 rest = after;
             }
-            _ => return Err(ErrorReply::SYNTAX),
+            _ => return Err(ErrorReply::SYNTAX.into()),
         }
     }
     Ok(options)
@@ -232,31 +207,26 @@ fn sort(key: &[u8], options: &Options<'_>, view: &mut View<'_>) -> Result<Vec<Re
         Order::Own => values,
         Order::Themselves => in_order(values.into_iter().map(|value| (Some(value.clone()), value)).collect(), is_by_bytes)?,
         Order::By(pattern) => {
-            let mut held = bytes;
-            let weighed = values.into_iter().map(|value| {
-                let weight = pattern.look_up(&value, view)?;
+            let (mut held, mut weights) = (bytes, Vec::new());
+            look_up_all(&values, &[pattern], view, |weight, view| {
                 held += weight.as_ref().map_or(0, Bytes::len);
-                view.reserve(held)?;
-                Ok((weight, value))
-            });
-            in_order(weighed.collect::<Result<_, Failure>>()?, is_by_bytes)?
+                weights.push(weight);
+                Ok(view.reserve(held)?)
+            })?;
+            in_order(weights.into_iter().zip(values).collect(), is_by_bytes)?
         }
     };
     if options.is_descending {
         values.reverse();
     }
-    let mut replies = Vec::new();
-    for value in values.into_iter().skip(offset).take(count) {
-        for pattern in shown {
-            let reply = Reply::bulk_or_null(pattern.look_up(&value, view)?);
-            bytes += reply.size();
-            replies.push(reply);
-        }
+    let (mut replies, rest) = (Vec::new(), values.get(offset..).unwrap_or_default());
+    look_up_all(&rest[..count.min(rest.len())], shown, view, |value, view| {
+        let reply = Reply::bulk_or_null(value);
+        bytes += reply.size();
+        replies.push(reply);
         view.reserve(bytes)?;
-        if bytes > 2 * view.reply_bytes_max() {
-            return Err(ErrorReply::REPLY_TOO_LARGE.into());
-        }
-    }
+        if bytes > 2 * view.reply_bytes_max() { Err(ErrorReply::REPLY_TOO_LARGE.into()) } else { Ok(()) }
+    })?;
     Ok(replies)
 }
 

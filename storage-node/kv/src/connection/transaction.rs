@@ -316,9 +316,9 @@ pub fn is_transaction(call: &Call) -> bool {
     call.spec.keys.further == Further::InCalls
 }
 
-/// Whether a call is a script, or a transaction with one.
-pub fn has_script(call: &Call) -> bool {
-    call.spec.group == "scripting" || (is_transaction(call) && calls_of(call).any(|call| call.spec.group == "scripting"))
+/// Whether a call may turn out to need keys that it does not name, as a script does.
+pub fn may_leave_its_slot(call: &Call) -> bool {
+    call.may_reach_further_keys() || (is_transaction(call) && calls_of(call).any(|call| call.may_reach_further_keys()))
 }
 
 /// The well-formed calls of a transaction, each in its database. Any other call is its own only one.

@@ -25,8 +25,8 @@ pub enum ReadError {
     /// A transaction across shards holds this meta key: evaluate again once it is released. Without a key, once the shard has no holds.
     #[error("a transaction holds the key")]
     Held(Option<Bytes>),
-    /// A script has reached for a key outside its slot: run it again as a transaction across shards.
-    #[error("the script needs keys of other slots")]
+    /// A script or a pattern of SORT has reached for a key outside its slot: run it again as a transaction across shards.
+    #[error("the command needs keys of other slots")]
     OtherSlots,
     /// A record does not decode; the replica must stop and be replaced.
     #[error("the record of key {key:?} is damaged: {reason}")]

@@ -16,7 +16,10 @@ use strata_lua::{CpuClock, Memory};
 /// A [`Failure::Read`] ends the script.
 pub(crate) type Remote<'a> = dyn Fn(u8, Vec<Bytes>, bool) -> Result<Reply, Failure> + 'a;
 
-/// Which keys the scripts of a command may use.
+/// Evaluates the words of calls with one key each in a database, wherever those keys lie, in one round trip.
+pub(crate) type AskShards<'a> = dyn Fn(u8, Vec<Vec<Bytes>>) -> Result<Vec<Reply>, Failure> + 'a;
+
+/// Which keys the scripts and the patterns of a command may use.
 #[derive(Clone, Copy, Default)]
 pub(crate) enum Reach<'a> {
     /// Those in the slot of their declared keys. Any other is an error that they may catch.
@@ -26,6 +29,8 @@ pub(crate) enum Reach<'a> {
     SlotForNow,
     /// All keys of the table. The view is a coordinator's, and has no data.
     Table(&'a Remote<'a>),
+    /// Likewise, but the view has copies of the keys that the command names. No script runs in it.
+    Copies(&'a AskShards<'a>),
 }
 
 /// The allowance that a script asks for.

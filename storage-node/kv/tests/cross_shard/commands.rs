@@ -223,6 +223,30 @@ fn a_script_sorts_a_set_as_in_one_slot() {
 }
 
 #[test]
+fn patterns_of_sort_reach_all_shards_as_in_one_slot() {
+    let (long, many) = ("x".repeat(40_000), (0..1_500).map(|number| format!(" {number}")).collect::<String>());
+    let lists = [format!("RPUSH $0 a b c d {long} a"), format!("SADD $2{many}")];
+    let weights = ["MSET w-a 3 w-b 1 w-c 2 w-1400 -1 w-9 5", "RPUSH w-d other", "HSET h-a f 9", "HSET h-c f 8 g x", "SET h-b text"];
+    let lines = [
+        "SORT $0 BY w-*",
+        "SORT $0 BY h-*->f DESC GET w-* GET h-*->g GET # GET nothing",
+        "SORT $0 BY w-* LIMIT 1 3 GET h-*->f STORE $1",
+        "SORT $0 BY w-* STORE w-a",
+        "SORT $0 BY h-*->g",
+        "SORT $0 BY w-* LIMIT 9 1",
+        "SORT $0 BY w-* WHAT",
+        &format!("SORT $0 BY {long}*"),
+        "SORT $3 BY w-* STORE $0",
+        "SORT_RO $0 BY nosort GET w-*",
+        "SORT_RO $2 BY w-* GET w-*",
+    ];
+    check_as_in_one_slot(&[&lists.each_ref().map(String::as_str)[..], &weights].concat(), &lines);
+    let mut table = Table::sharded();
+    let script = "redis.call('rpush', 'l', 'a', 'b') redis.call('mset', 'w-a', 2, 'w-b', 1) return redis.call('sort', 'l', 'by', 'w-*')";
+    assert_eq!(table.ask(&format!("EVAL \"{script}\" 0")), r#"Array([Bulk(b"b"), Bulk(b"a")])"#);
+}
+
+#[test]
 fn lists_move_and_pop_as_in_one_slot() {
     let data = ["RPUSH $0 3 1 2", "RPUSH $1 last", "SET $4 text"];
     let moves =
@@ -302,7 +326,6 @@ fn what_cannot_span_shards_says_so_and_changes_nothing() {
         ("MULTI SET $1 a ; LOCK $0 me 5", "'lock' cannot span shards"),
         ("WITHLOCK $0 1 INCR $1", "'withlock' cannot span shards"),
         ("XREAD STREAMS $1 $2 0 0", "CROSSSLOT streams that are read together"),
-        ("SORT $0 BY weight-* STORE $1", "SORT"),
         ("RENAME $3 $1", "more than 8 MiB"),
         ("BITOP AND $1 $4 $3", "more than 8 MiB"),
         ("RENAME $0 $2", "LOCKED"),

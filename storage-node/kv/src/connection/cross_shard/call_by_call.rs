@@ -15,10 +15,13 @@ use crate::{
     format::record::Keyspace,
     limits,
     protocol::publication::Publication,
-    view::scripts::Reach,
+    view::{Permissions, scripts::Reach},
 };
 use bytes::Bytes;
-use std::cell::{Cell, RefCell};
+use std::{
+    cell::{Cell, RefCell},
+    sync::Arc,
+};
 use strata_base::Hlc;
 
 /// Has the shards evaluate a part of the transaction, and waits for the reply to each of its calls. None if the attempt has ended.
@@ -71,6 +74,11 @@ impl Shards<'_, '_> {
             Some(error) => Err(self.fail(error)),
             None => Ok(()),
         }
+    }
+
+    /// What the client's user may do.
+    pub(super) fn rights(&self) -> Option<Arc<dyn Permissions>> {
+        self.transaction.whole.rights.clone().map(|rights| rights as _)
     }
 
     /// Keeps so many more bytes of memory. Ends the run if any was refused.
@@ -137,18 +145,21 @@ impl Shards<'_, '_> {
     }
 }
 
+/// The call of some words, in a database.
+pub(super) fn call_in(database: u8, words: Vec<Bytes>) -> Result<Call, ErrorReply> {
+    Ok(Call { keyspace: Keyspace { database, ..Keyspace::default() }, ..command::parse_bare(words)? })
+}
+
 /// Runs one attempt. With the same arguments and replies it asks the same.
 pub fn run(transaction: &Transaction, hlc: Hlc, facts: Facts, reserve: &Reserve<'_>, ask: &mut Ask<'_>) -> Ended {
     const NO_MEMORY: ErrorReply = ErrorReply::fixed("OOM other scripts use all memory that this node has for them; try again");
     let (scratch, (writes, may_add_data, ended)) = (Scratch::new(reserve), Default::default());
     let shards = Shards { transaction, ask: RefCell::new(ask), hlc, facts, scratch, may_add_data, writes, ended };
-    let remote = |database: u8, words: Vec<Bytes>, may_add_data: bool| {
-        let call = Call { keyspace: Keyspace { database, ..Keyspace::default() }, ..command::parse_bare(words)? };
-        shards.call(call.with_script_order(), may_add_data)
-    };
+    let remote =
+        |database: u8, words: Vec<Bytes>, may_add_data: bool| shards.call(call_in(database, words)?.with_script_order(), may_add_data);
     let mut overlay = Overlay::default();
     let mut view = View::with_facts(&shards.scratch, &mut overlay, hlc, facts);
-    (view.reach, view.rights) = (Reach::Table(&remote), transaction.whole.rights.clone().map(|rights| rights as _));
+    (view.reach, view.rights) = (Reach::Table(&remote), shards.rights());
     view.script_memory.needs_large = transaction.needs_large_memory;
     match shards.replies(&mut view) {
         Ok(replies) => Ended::Ready(transaction.reply_of(replies), view.finish().told),

@@ -7,7 +7,7 @@
 //! | all others | unchanged, on [copies] of their keys; what they change is written back |
 
 use super::{
-    call_by_call::Shards,
+    call_by_call::{Shards, call_in},
     copies::{self, Copied},
     pops,
     scratch::Scratch,
@@ -17,6 +17,7 @@ use crate::{
     command::{self, Call, call::events::events_of, copy},
     format::record::{self, Keyspace},
     limits,
+    view::scripts::Reach,
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,8 +33,6 @@ pub(super) fn evaluate(call: &Call, shards: &Shards<'_, '_>) -> Result<Reply, Fa
     match call.spec.name {
         "lmove" | "blmove" | "rpoplpush" | "brpoplpush" => move_element(call, shards),
         "smove" => move_member(call, shards),
-        // This refuses its patterns, whose keys nobody could copy.
-        "sort" | "sort_ro" => without_keys(call).and_then(|_| on_copies(call, shards)),
         _ => on_copies(call, shards),
     }
 }
@@ -122,7 +121,11 @@ fn change_copies(call: &Call, shards: &Shards<'_, '_>) -> Result<(Vec<Call>, Rep
     let hlc = view.finish().hlc.next(0);
     scratch.end_view();
 
+    let ask = |database: u8, calls: Vec<Vec<Bytes>>| {
+        shards.ask(&calls.into_iter().map(|words| call_in(database, words)).collect::<Result<Vec<_>, _>>()?)
+    };
     let mut view = View::with_facts(scratch, &mut overlay, hlc, facts);
+    (view.reach, view.rights) = (Reach::Copies(&ask), shards.rights());
     let reply = Call { keyspace: Keyspace { is_one_slot: true, ..call.keyspace }, ..call.clone() }.evaluate_part(&mut view)?;
     let changed: BTreeSet<(u8, Bytes)> = view.finish().effects.iter().filter_map(key_of).collect();
     scratch.end_view();

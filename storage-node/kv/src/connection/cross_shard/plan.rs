@@ -78,10 +78,15 @@ pub(super) fn discarded(error: &ErrorReply) -> ErrorReply {
 }
 
 impl Call {
+    /// Whether it may use keys that it does not name.
+    pub(crate) fn may_reach_further_keys(&self) -> bool {
+        self.spec.group == "scripting" || self.has_key_patterns()
+    }
+
     /// Whether it may be part of a [`Plan`]: each shard can evaluate its piece without the others.
     pub(super) fn is_independent(&self) -> bool {
         let is_cut = matches!(self.spec.run, Run::Keyed { split: Split::PerShard(_), .. });
-        self.spec.group != "scripting" && (is_cut || matches!(self.slot(), Ok(Some(_))))
+        !self.may_reach_further_keys() && (is_cut || matches!(self.slot(), Ok(Some(_))))
     }
 
     /// Refuses a call that reads or writes more than the records and payloads of keys, since holds cover only those.

@@ -191,7 +191,7 @@ impl Router {
         let is_beside_queue = batch.order.is_beside_queue(shard, is_write);
         batch.order.begin(shard, is_write, batch.outgoing.iter_mut().map(|(_, command)| command));
         batch.argument_bytes = argument_bytes;
-        if call.spans_shards && transaction::has_script(&call) {
+        if call.spans_shards && transaction::may_leave_its_slot(&call) {
             batch.script_shard = Some(shard);
         }
         let (call, number) = (Arc::new(call), batch.outcomes.len());

@@ -73,7 +73,7 @@ fn overdue(port: Port, why: NotDone) -> Reply {
             "TRYAGAIN transactions across shards have held its keys for too long; the command was not executed, see INFO transactions",
         )),
         (_, NotDone::OtherSlots) => Reply::Error(ErrorReply::fixed(
-            "TRYAGAIN the script needs keys of other slots, and a later command of its pipeline has passed it; the command was not executed",
+            "TRYAGAIN the command needs keys of other slots, and a later command of its pipeline has passed it; it was not executed",
         )),
         (_, NotDone::Memory { .. }) => Reply::Error(NO_MEMORY),
         (_, NotDone::Frozen) => Reply::Error(cold_values::UNAVAILABLE),
