@@ -307,7 +307,12 @@ fn beyond_end(source: &Source, plan: &PlannedRestore) -> Option<String> {
     let torn = plan.shards.iter().find(|shard| shard.gap.is_some());
     let torn = torn.map(|torn| format!("the log of shard {} has a gap after {}", torn.shard, until(torn.cut.hlc.millis())));
     let wanted = match moment {
-        Moment::Latest | Moment::LatestExcept(_) | Moment::Consistent => return None,
+        Moment::Latest | Moment::LatestExcept(_) => return None,
+        Moment::Consistent => {
+            let whole = until(plan.torn()?.0.millis().saturating_sub(1) / 1_000 * 1_000);
+            let remedy = format!("choose the target Time with {whole}, or set onTargetBeyondEnd to RestoreToLatest");
+            return Some(format!("{}, so later transactions may be torn: {remedy}", torn?));
+        }
         Moment::Time(wanted) => wanted,
         Moment::Backup { .. } | Moment::Named(_) => {
             let remedy = "put back the lost log objects, choose another backup, or set onTargetBeyondEnd to RestoreToLatest";

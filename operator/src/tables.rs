@@ -32,6 +32,7 @@ pub fn catalog(seen: &Observation) -> &Catalog {
         streams: BTreeMap::new(),
         tiered_rows: BTreeSet::new(),
         cross_shard: BTreeSet::new(),
+        cross_shard_until: BTreeMap::new(),
     };
     reports(seen).map(|(_, report)| &report.catalog).max_by_key(|catalog| catalog.version).unwrap_or(&EMPTY)
 }

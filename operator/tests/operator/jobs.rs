@@ -308,6 +308,9 @@ fn a_plan_names_where_transactions_may_be_torn() {
     assert_eq!(interval, Some((time_of_millis(4_000), time_of_millis(10_000))));
     let problem = planned("{type: Consistent}", &|plan| plan.last_write = Hlc::ZERO).problem.expect("it would be empty");
     assert!(problem.class == ErrorClass::TargetTooEarly && problem.message.ends_with("choose the target Latest"), "{problem:?}");
+    let in_gap = planned("{type: Consistent}", &|plan| (plan.common_end, plan.shards[1].gap) = (Hlc::from_millis(4_500), Some((8, 12))));
+    let problem = in_gap.problem.expect("it would tear transactions");
+    assert!(problem.class == ErrorClass::TargetBeyondEnd && problem.message.contains("Time with 1970-01-01T00:00:04Z"), "{problem:?}");
 }
 
 #[test]

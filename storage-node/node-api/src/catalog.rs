@@ -53,6 +53,10 @@ pub struct Catalog {
     /// The names of the tables whose transactions may span shards. The default table has the empty one.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub cross_shard: BTreeSet<String>,
+    /// The tables that have left `cross_shard` and whose last transactions may not be archived yet, by name. Each has the time by which
+    /// those have ended, in milliseconds since the Unix epoch.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub cross_shard_until: BTreeMap<String, u64>,
 }
 
 /// When the writes of a table are acknowledged. By default that is when a majority has them on disk.
@@ -166,6 +170,11 @@ impl Catalog {
     /// Whether the transactions of a table may span shards.
     pub fn spans_shards(&self, id: TableId) -> bool {
         !self.cross_shard.is_empty() && self.name_of(id).is_some_and(|name| self.cross_shard.contains(name))
+    }
+
+    /// Whether a restore of the latest state may tear a transaction of a table.
+    pub fn may_tear(&self, id: TableId) -> bool {
+        self.spans_shards(id) || self.name_of(id).is_some_and(|name| self.cross_shard_until.contains_key(name))
     }
 
     /// Whether the cold rows of a table move to the bucket.

@@ -70,6 +70,7 @@ pub(super) fn catalog() -> Catalog {
         durability: Default::default(),
         tiered_rows: Default::default(),
         cross_shard: Default::default(),
+        cross_shard_until: Default::default(),
     }
 }
 

@@ -2,8 +2,12 @@
 
 use super::Pass;
 use crate::{decide::status, tables};
+use k8s_openapi::jiff::Timestamp;
 use strata_base::FeatureLevel;
 use strata_crds::{ErrorClass, Transactions};
+
+/// So long after a table has gone back to `Slot`, its last transactions across shards have ended, in milliseconds.
+const LAST_TRANSACTION_MILLIS: u64 = 60_000;
 
 impl Pass<'_> {
     /// A table that is only left out of the manifest goes on serving, so it keeps its setting.
@@ -23,6 +27,16 @@ impl Pass<'_> {
                 status::problem(self.seen, &mut self.decision.status, ErrorClass::WrongVersion, message, false);
             }
         }
-        self.next.cross_shard.retain(|name| name.is_empty() || self.next.tables.iter().any(|table| table.name == *name));
+        let exists = |name: &String| name.is_empty() || self.next.tables.iter().any(|table| table.name == *name);
+        self.next.cross_shard.retain(exists);
+
+        // Until the archives of all shards have the last transactions, a restore must still know that it may tear them.
+        let millis = |time: Timestamp| time.as_millisecond().cast_unsigned();
+        let until_ms = millis(self.seen.now) + LAST_TRANSACTION_MILLIS;
+        let left = self.catalog.cross_shard.difference(&self.next.cross_shard);
+        self.next.cross_shard_until.extend(left.map(|name| (name.clone(), until_ms)));
+        let latest = self.decision.status.recovery.as_ref().and_then(|recovery| recovery.latest.as_ref());
+        let archived_ms = if spec.archive.is_some() { latest.map_or(0, |latest| millis(latest.0)) } else { u64::MAX };
+        self.next.cross_shard_until.retain(|name, until_ms| archived_ms < *until_ms && exists(name));
     }
 }

@@ -37,7 +37,7 @@ pub(crate) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: 
         let table = catalog.table(described.table);
         // Until the first shard has a catalog, the document knows better.
         if catalog.version > 0 {
-            described.set_spans_shards(catalog.spans_shards(described.table));
+            described.set_spans_shards(catalog.may_tear(described.table));
         }
         if let Some(Table { state: TableState::Serving, load, .. }) = table {
             described.lifetime.since_ms.get_or_insert(now_ms);

@@ -196,7 +196,7 @@ pub struct TableDocument {
     pub lifetime: Lifetime,
 }
 
-/// The setting of a table that is there while its transactions may span shards.
+/// The setting of a table that is there until its last transaction across shards is archived.
 const TRANSACTIONS: &str = "transactions";
 
 impl TableDocument {

@@ -174,7 +174,7 @@ pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut 
 
 /// Whether a restore may ask for the newest moment that all shards reach. The bucket cannot tell an idle shard from one that lags.
 fn needs_common_end<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>) -> bool {
-    cx.node.routes.catalog().spans_shards(cx.node.table_of(replica.shard)) && cx.archive.first.is_some()
+    cx.node.routes.catalog().may_tear(cx.node.table_of(replica.shard)) && cx.archive.first.is_some()
 }
 
 /// Moves the HLC towards that of the table's other shards, which may be hours ahead of the clock.
