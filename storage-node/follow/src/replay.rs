@@ -72,7 +72,7 @@ pub struct Replay {
     pub left_out_version: u64,
     /// How many keys became stale, by command or error code.
     pub copies: BTreeMap<String, u64>,
-    /// Commands and transactions that Strata takes only with `spec.slots: One`.
+    /// Commands and transactions that Strata takes only with `spec.slots: One` or `spec.transactions: Table`.
     pub cross_slot: u64,
 }
 

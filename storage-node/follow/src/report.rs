@@ -175,7 +175,7 @@ impl Survey {
             say("slots: no command in use needs spec.slots: One");
         } else {
             say(format!(
-                "slots: set spec.slots: One, unless the keys of each of these calls share a hash tag: {}",
+                "slots: set spec.slots: One or spec.transactions: Table, unless the keys of each of these calls share a hash tag: {}",
                 several_keys.join(", ")
             ));
         }

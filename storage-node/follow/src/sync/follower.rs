@@ -306,7 +306,7 @@ impl<'a> Follower<'a> {
             text += &format!("; {} keys in doubt, which the cut-over compares", self.target.doubted.len());
         }
         if self.replay.cross_slot > 0 {
-            text += &format!("; {} writes need spec.slots: One", self.replay.cross_slot);
+            text += &format!("; {} writes need spec.slots: One or spec.transactions: Table", self.replay.cross_slot);
         }
         text
     }
