@@ -58,6 +58,9 @@ fn commands_take_any_keys_while_the_setting_is_on() -> Result<(), Failure> {
             ("PFCOUNT a b", "3"),
             ("DEL a b", "2"),
             ("RPUSH a 1 2", "2"),
+            ("MSET w1 9 w2 8", "OK"),
+            ("SORT a BY w* GET w*", "[8 9]"),
+            ("SORT_RO a BY w*", "[2 1]"),
             ("LMOVE a b LEFT RIGHT", "1"),
             ("LMPOP 2 c b LEFT", "[b [1]]"),
             ("EVAL \"redis.call('set', KEYS[1], 7) return redis.call('incr', 'c')\" 1 b", "1"),
@@ -95,15 +98,72 @@ fn a_blocked_pop_is_served_by_any_of_its_keys() -> Result<(), Failure> {
             ("BLMOVE a b LEFT LEFT 0", "RPUSH a moved", "moved"),
         ] {
             worker.send(&[pop]).await?;
-            wait::until(Duration::from_secs(10), "the worker is blocked", async || {
-                let blocked = Info::read(cluster.ports(0).plain, "clients").await.and_then(|info| info.number("blocked_clients"));
-                if matches!(blocked, Ok(1)) { Ok(()) } else { Err(format!("{blocked:?}")) }
-            })
-            .await?;
+            until_blocked(cluster, 1).await?;
             other.run(&[push]).await?;
             worker.read().await?.check(pop, wanted)?;
         }
-        other.expect_each(&[("RPUSH c later", "1"), ("BLPOP a b c 0", "[b moved]"), ("EXISTS a b c", "1")]).await
+        other.expect_each(&[("RPUSH c later", "1"), ("BLPOP a b c 0", "[b moved]"), ("EXISTS a b c", "1"), ("DEL c", "1")]).await?;
+
+        // The waits of a client that has gone take nothing, and pass their turn on.
+        worker.send(&["BRPOP a b c 0"]).await?;
+        until_blocked(cluster, 1).await?;
+        let mut second = connect(cluster, 0).await?;
+        second.send(&["BRPOP a b c 0"]).await?;
+        until_blocked(cluster, 2).await?;
+        drop(worker);
+        until_blocked(cluster, 1).await?;
+        other.expect("RPUSH b kept served", "2").await?;
+        second.read().await?.check("BRPOP", "[b served]")?;
+        other.expect("LRANGE b 0 -1", "[kept]").await
+    })
+}
+
+async fn until_blocked(cluster: &ProcessCluster, count: u64) -> Result<(), Failure> {
+    wait::until(Duration::from_secs(10), "the workers are blocked", async || {
+        let blocked = Info::read(cluster.ports(0).plain, "clients").await.and_then(|info| info.number("blocked_clients"));
+        if matches!(blocked, Ok(blocked) if blocked == count) { Ok(()) } else { Err(format!("{blocked:?}")) }
+    })
+    .await
+}
+
+#[test]
+fn more_scripts_than_threads_take_turns() -> Result<(), Failure> {
+    const CLIENTS: usize = 2 * strata_node::limits::COORDINATED_SCRIPTS_MAX;
+    play("more_scripts_than_threads_take_turns", Options::three_nodes(4), async |scene| {
+        found(&scene.cluster).await?;
+        let mut clients = Vec::new();
+        for _ in 0..CLIENTS {
+            clients.push(connect(&scene.cluster, 0).await?);
+        }
+        // Half of them wait for one key, and the others only for a thread.
+        let script = "for i = 1, 3 do redis.call('incr', KEYS[1]) end return redis.call('incr', KEYS[2])";
+        for (nth, client) in clients.iter_mut().enumerate() {
+            client.send(&[&format!("EVAL \"{script}\" 2 {{a}}{} {{b}}{nth}", nth % 2 * nth)]).await?;
+        }
+        for client in &mut clients {
+            client.read().await?.check("EVAL", "1")?;
+        }
+        clients[0].expect("GET {a}0", &(CLIENTS / 2 * 3).to_string()).await
+    })
+}
+
+/// The script asks only one shard for longer than a hold lasts. It ends once somebody subscribes to a channel.
+#[test]
+fn a_long_script_keeps_its_holds_and_its_time() -> Result<(), Failure> {
+    play("a_long_script_keeps_its_holds_and_its_time", Options::three_nodes(4), async |scene| {
+        found(&scene.cluster).await?;
+        let (mut client, mut listener) = (connect(&scene.cluster, 0).await?, connect(&scene.cluster, 0).await?);
+        let script = "redis.call('incr', KEYS[1]) local time = redis.call('time')[1] \
+            repeat redis.call('set', KEYS[2], time) until redis.call('pubsub', 'numsub', 'stop')[2] > 0 return time";
+        let begun = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("it is later").as_secs();
+        client.send(&[&format!("EVAL \"{script}\" 2 a b")]).await?;
+        wait::pause(Duration::from_millis(2 * strata_kv::limits::HOLD_MILLIS)).await;
+        listener.run(&["SUBSCRIBE stop"]).await?;
+        let time = client.read().await?.to_string();
+        Failure::unless(time.parse().is_ok_and(|time: u64| time.abs_diff(begun) <= 1), || format!("at {begun} the script returns {time}"))?;
+        let retries = Info::read(scene.cluster.ports(0).plain, "transactions").await?.number("strata_transaction_retries")?;
+        Failure::unless(retries == 0, || format!("it began anew {retries} times"))?;
+        client.expect("MGET a b", &format!("[1 {time}]")).await
     })
 }
 
