@@ -241,20 +241,25 @@ fn a_stream_in_use_keeps_only_its_newest_entries_on_the_volumes() -> Result<(), 
     })
 }
 
+/// Restarts the only node on a disk that is nearly full, so that its walks hurry. None where the machine has no such disks.
+async fn nearly_full_disk(name: &str, cluster: &mut ProcessCluster) -> Result<Option<SmallDisk>, Failure> {
+    cluster.kill(0);
+    let disk = match SmallDisk::under(&cluster.disk(0), 2 << 30) {
+        Err(Failure::Lacking(why)) => {
+            say(format!("skipped: {name}: {why}"));
+            return Ok(None);
+        }
+        disk => disk?,
+    };
+    disk.fill_up(500 << 20)?;
+    cluster.restart(0).await.map(|_| Some(disk))
+}
+
 #[test]
 fn values_beyond_the_largest_frame_leave_a_disk_that_is_nearly_full() -> Result<(), Failure> {
     const NAME: &str = "values_beyond_the_largest_frame_leave_a_disk_that_is_nearly_full";
     play_archived(NAME, Options { settings: options().settings, ..Options::one_node(2) }, async |scene, _ground| {
-        scene.cluster.kill(0);
-        let disk = match SmallDisk::under(&scene.cluster.disk(0), 2 << 30) {
-            Err(Failure::Lacking(why)) => {
-                say(format!("skipped: {NAME}: {why}"));
-                return Ok(());
-            }
-            disk => disk?,
-        };
-        disk.fill_up(500 << 20)?;
-        scene.cluster.restart(0).await?;
+        let Some(disk) = nearly_full_disk(NAME, &mut scene.cluster).await? else { return Ok(()) };
         let mut client = start(scene).await?;
         add_members(&mut client).await?;
         for part in 0..FILM_MIB {
@@ -279,8 +284,9 @@ async fn add_members(client: &mut RedisClient) -> Result<(), Failure> {
 
 #[test]
 fn a_write_that_needs_many_round_trips_is_not_outrun_by_walks() -> Result<(), Failure> {
-    let options = Options { settings: options().settings, ..Options::one_node(1) };
-    play_archived("a_write_that_needs_many_round_trips_is_not_outrun_by_walks", options, async |scene, ground| {
+    const NAME: &str = "a_write_that_needs_many_round_trips_is_not_outrun_by_walks";
+    play_archived(NAME, Options { settings: options().settings, ..Options::one_node(1) }, async |scene, ground| {
+        let Some(_disk) = nearly_full_disk(NAME, &mut scene.cluster).await? else { return Ok(()) };
         let mut client = start(scene).await?;
         add_members(&mut client).await?;
         tier_rows(&scene.cluster, true).await?;
@@ -289,12 +295,12 @@ fn a_write_that_needs_many_round_trips_is_not_outrun_by_walks() -> Result<(), Fa
         let sort = command("SORT set ALPHA LIMIT 0 2 STORE {set}first");
         let stored = wait::until(MOVED_DEADLINE, "all members are home at once", async || client.ask(&sort).await).await?;
         Failure::unless(stored == Value::Int(2), || format!("SORT says {stored:?}"))?;
-        let [_, writes] = requests(&scene.cluster).await?;
-        say(format!("a write that reads {MEMBERS} cold members: {writes} requests"));
         ground.proxy.set_delay(Duration::ZERO);
         // The pin has ended, so they leave again.
         expect(&mut client, &format!("SADD set {MEMBERS:0900}"), 1).await?;
-        until_cold(&scene.cluster, |rows| rows > MEMBERS as u64).await
+        until_cold(&scene.cluster, |rows| rows > MEMBERS as u64).await?;
+        scene.cluster.kill(0);
+        Ok(())
     })
 }
 
