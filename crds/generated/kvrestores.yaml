@@ -298,7 +298,7 @@ spec:
                     format: int32
                     type: integer
                   torn:
-                    description: 'In a table with `transactions: Table`, the archives of the shards end at different times. A transaction from this interval may be restored in only some of its shards. The target `Consistent` ends before it. Absent if there is no such interval.'
+                    description: 'In a table with `transactions: Table`, the archives of the shards end at different times. A transaction from this interval may be restored in only some of its shards. The target `Consistent` ends before it. Absent if there is no such interval. Once a cluster restores, this is its `status.torn`, which lies later if the source has gone on since the plan was made.'
                     nullable: true
                     properties:
                       from:

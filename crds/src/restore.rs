@@ -201,7 +201,8 @@ pub struct RestorePlan {
     /// Ranges of the log before the target time that are missing from the archive. Each entry describes one gap.
     pub gaps: Vec<String>,
     /// In a table with `transactions: Table`, the archives of the shards end at different times. A transaction from this interval may be
-    /// restored in only some of its shards. The target `Consistent` ends before it. Absent if there is no such interval.
+    /// restored in only some of its shards. The target `Consistent` ends before it. Absent if there is no such interval. Once a
+    /// cluster restores, this is its `status.torn`, which lies later if the source has gone on since the plan was made.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub torn: Option<TornInterval>,
 }

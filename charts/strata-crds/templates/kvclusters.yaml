@@ -4060,22 +4060,6 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
-                  torn:
-                    description: The restore that began this incarnation may have brought back a transaction from this interval in only some of its shards. Absent if there is no such interval.
-                    nullable: true
-                    properties:
-                      from:
-                        description: The newest time that all shards reach.
-                        format: date-time
-                        type: string
-                      to:
-                        description: The time of the last write that is restored.
-                        format: date-time
-                        type: string
-                    required:
-                    - from
-                    - to
-                    type: object
                 type: object
               restore:
                 description: Progress of a restore, while one is running.
@@ -4393,6 +4377,22 @@ spec:
                 required:
                 - coldBytes
                 - coldKeys
+                type: object
+              torn:
+                description: The restore that began this incarnation may have brought back a transaction from this interval in only some of its shards. Absent if there is no such interval.
+                nullable: true
+                properties:
+                  from:
+                    description: The newest time that all shards reach.
+                    format: date-time
+                    type: string
+                  to:
+                    description: The time of the last write that is restored.
+                    format: date-time
+                    type: string
+                required:
+                - from
+                - to
                 type: object
               unconfirmedSince:
                 description: Since when the operator has not seen all shards serve. After ten seconds of that, the condition `Ready` is no longer True.

@@ -26,6 +26,10 @@ pub struct KVClusterStatus {
     /// Name of the KVRestore from which this cluster was last restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_by: Option<String>,
+    /// The restore that began this incarnation may have brought back a transaction from this interval in only some of its shards. Absent
+    /// if there is no such interval.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub torn: Option<crate::TornInterval>,
     /// Number of pods that exist. The scale subresource reports this number.
     pub nodes: i32,
     /// Number of storage nodes that respond to the operator, out of `spec.nodes`, such as `3/3`.
@@ -231,10 +235,6 @@ pub struct RecoveryStatus {
     pub estimated_restore_seconds: Option<i64>,
     /// Ranges of the log that are missing from the bucket. Each entry describes one gap.
     pub gaps: Vec<String>,
-    /// The restore that began this incarnation may have brought back a transaction from this interval in only some of its shards. Absent
-    /// if there is no such interval.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub torn: Option<crate::TornInterval>,
 }
 
 /// Progress of a restore.

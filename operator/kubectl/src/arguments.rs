@@ -127,6 +127,9 @@ pub struct Plan {
     /// The state of this backup.
     #[arg(long)]
     pub backup: Option<String>,
+    /// The latest state in which no transaction across shards is torn.
+    #[arg(long, conflicts_with_all = ["time", "backup"])]
+    pub consistent: bool,
     #[command(flatten)]
     pub deadline: Deadline,
 }

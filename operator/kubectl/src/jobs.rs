@@ -43,6 +43,7 @@ pub async fn plan(kubectl: &Kubectl, plan: &Plan) -> Result<RestorePlan> {
     let target = match (&plan.time, &plan.backup) {
         (Some(time), _) => json!({"type": "Time", "time": time}),
         (_, Some(backup)) => json!({"type": "Backup", "backup": backup}),
+        _ if plan.consistent => json!({"type": "Consistent"}),
         _ => json!({"type": "Latest"}),
     };
     let spec = json!({"mode": "Plan", "source": source, "target": target});

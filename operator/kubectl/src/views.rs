@@ -40,6 +40,10 @@ fn section(title: &str, items: impl IntoIterator<Item = impl Display>) -> String
     if lines.is_empty() { lines } else { format!("\n{title}:\n{lines}") }
 }
 
+fn interval(torn: &strata_crds::TornInterval) -> String {
+    format!("those from {} to {}", torn.from.0, torn.to.0)
+}
+
 /// What is unknown is a dash, never a zero.
 fn cell(value: Option<impl Display>) -> String {
     value.map(|value| value.to_string()).filter(|text| !text.is_empty()).unwrap_or_else(|| "-".to_owned())

@@ -235,6 +235,10 @@ fn follow(fact: &RestoreFact, cluster: Option<&KVCluster>, status: &mut KVRestor
     status.cluster = cluster.metadata.name.clone();
     let of_cluster = cluster.status.clone().unwrap_or_default();
     let obeyed = has_obeyed(cluster, fact);
+    // The cluster has made a plan of its own, and a living source has gone on in between.
+    if let Some(plan) = status.plan.as_mut().filter(|_| obeyed) {
+        plan.torn.clone_from(&of_cluster.torn);
+    }
     if let Some(restore) = of_cluster.restore.as_ref().filter(|_| obeyed) {
         status.bytes_done = restore.bytes_done;
         status.percent = restore.percent;

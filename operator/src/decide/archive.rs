@@ -266,7 +266,6 @@ fn recovery(
     let restore_ms = life::ours(seen, life).filter_map(|(_, report)| report.archive.as_ref()?.restore_millis).max();
     now.estimated_restore_seconds = restore_ms.map(|millis| millis.div_ceil(1_000) as i64).or(now.estimated_restore_seconds);
     now.gaps = parts.plan.gaps.iter().cloned().chain(status::restorable::gaps(seen, life, shards, &now)).collect();
-    now.torn.clone_from(&parts.plan.torn);
     let latest = now.latest.as_ref()?;
     let is_awaited = |earliest: &Time| latest.0 < earliest.0 && add_archive::is_reached_soon(seen, life, earliest);
     (!parts.plan.adding || !now.earliest.as_ref().is_some_and(is_awaited)).then_some(now)

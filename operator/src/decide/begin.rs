@@ -441,6 +441,7 @@ fn persist(seen: &Observation, decision: &mut Decision, cluster: String, incarna
     status.cluster_id = Some(cluster.clone());
     status.incarnation = Some(incarnation.to_string());
     status.restored_by.clone_from(&plan.restore);
+    status.torn.clone_from(&plan.torn);
     status.recovery = None;
     (status.splits, status.quorum_lost, status.recovered) = Default::default();
     status.adding_archive = status.adding_archive.filter(|_| plan.document.is_none());

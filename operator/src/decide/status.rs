@@ -39,6 +39,7 @@ pub(super) fn begin(seen: &Observation) -> KVClusterStatus {
         cluster_id: state.map(|state| state.cluster.clone()).or(old.cluster_id.clone()),
         incarnation: state.map(|state| state.incarnation.to_string()).or(old.incarnation.clone()),
         restored_by: state.map_or(old.restored_by.clone(), |state| state.plan.restore.clone()),
+        torn: state.map_or(old.torn.clone(), |state| state.plan.torn.clone()),
         observed_generation: seen.cluster.metadata.generation.unwrap_or_default(),
         phase: old.phase,
         volume_size: volumes::size(seen),

@@ -314,6 +314,18 @@ fn a_plan_names_where_transactions_may_be_torn() {
 }
 
 #[test]
+fn a_restore_names_the_interval_that_its_cluster_may_have_torn() {
+    let (fact, answer) = asked("NewCluster", "{type: Latest}", "");
+    let torn = Some(strata_crds::TornInterval { from: time_of_millis(20_000), to: time_of_millis(30_000) });
+    let mut seen = serving();
+    let plan = &mut seen.state.iter_mut().flatten().next().expect("it is founded").plan;
+    (plan.restore, plan.torn) = (Some(fact.name.clone()), torn.clone());
+    seen.cluster.status = Some(decide(&seen).status);
+    let status = restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), Some(&seen.cluster));
+    assert_eq!(status.plan.and_then(|plan| plan.torn), torn);
+}
+
+#[test]
 fn a_target_before_the_first_write_is_no_empty_cluster() {
     let (fact, answer) = asked("NewCluster", "{type: Time, time: '1970-01-01T00:00:02Z'}", "");
     let failed = restore::decide(at(1), &fact, &StoreFact::default(), Some(&answer), None);

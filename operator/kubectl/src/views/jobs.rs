@@ -1,6 +1,6 @@
 //! Progress and results of the commands that take long.
 
-use super::{View, fields, section, size};
+use super::{View, fields, interval, section, size};
 use serde::Serialize;
 use strata_crds::{JobPhase, KVBackup, KVCluster, KVRestore, Problem, RestorePlan};
 
@@ -84,6 +84,10 @@ impl View for RestorePlan {
             ("Checkpoints", Some(size(self.checkpoint_bytes))),
             ("Log to replay", Some(size(self.log_bytes))),
         ]) + &section("Gaps", &self.gaps)
+            + &section(
+                "Transactions across shards that may come back in part",
+                self.torn.iter().map(|torn| interval(torn) + "; --consistent ends before them"),
+            )
     }
 }
 

@@ -1,6 +1,6 @@
 //! `status` and `moves`: what the operator says of a cluster.
 
-use super::{View, cell, fields, section, size, table};
+use super::{View, cell, fields, interval, section, size, table};
 use serde::Serialize;
 use strata_crds::{
     ColdRequests, KVCluster, KVClusterStatus, MemberStatus, RecoveryStatus, ScrubStatus, ShardsStatus, StreamStatus, TieringStatus,
@@ -68,6 +68,7 @@ impl View for Status {
             section("Last scrub", status.members.iter().filter_map(scrub)),
             section("Problems", problems),
             section("Gaps in the archive", status.recovery.iter().flat_map(|recovery| &recovery.gaps)),
+            section("Transactions across shards that the restore may have torn", status.torn.iter().map(interval)),
             section(
                 "Holds",
                 status.cleanup.iter().flat_map(|cleanup| &cleanup.holds).map(|hold| format!("{}: {:?}", hold.name, hold.state)),

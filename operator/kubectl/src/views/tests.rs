@@ -54,3 +54,13 @@ fn a_plan_without_a_write_says_so() {
     let text = RestorePlan { reachable: None, ..input("plan") }.text();
     assert!(text.lines().any(|line| line.starts_with("Last write:") && line.ends_with(" none")), "{text}");
 }
+
+#[test]
+fn a_plan_and_a_restored_cluster_say_what_may_be_torn() {
+    let time = strata_crds::time_of_millis;
+    let (torn, mut cluster) = (Some(strata_crds::TornInterval { from: time(1_000), to: time(9_000) }), input::<KVCluster>("cluster"));
+    cluster.status.get_or_insert_default().torn.clone_from(&torn);
+    for text in [RestorePlan { torn, ..input("plan") }.text(), status::Status::of(cluster).text()] {
+        assert!(text.contains("those from 1970-01-01T00:00:01Z to 1970-01-01T00:00:09Z"), "{text}");
+    }
+}
