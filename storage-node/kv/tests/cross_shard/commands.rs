@@ -332,6 +332,7 @@ fn what_cannot_span_shards_says_so_and_changes_nothing() {
         ("MULTI MSET $1 a $2 b", "EXECABORT Transaction discarded because of: LOCKED"),
         ("MULTI SET $1 a ; EVAL redis.call('del',KEYS[1])error('no') 1 $0", "EXECABORT Transaction discarded because of: ERR"),
         ("EVAL \"return redis.call('dbsize')\" 2 $0 $1", "'dbsize' cannot span shards"),
+        ("EVAL \"return redis.call('keys', '*')\" 0", "'keys' cannot span shards"),
     ] {
         let reply = table.ask(line);
         assert!(reply.starts_with("Error") && reply.contains(expected), "{line}: {reply}");

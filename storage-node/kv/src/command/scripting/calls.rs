@@ -89,7 +89,7 @@ impl<'a, 'view> Calls<'a, 'view> {
         match (self.view.reach, self.check_place(&call)) {
             (Reach::Table(remote), _) => remote(self.keyspace.database, call.arguments, may_add_data),
             (_, Ok(())) => transaction::part(&call.with_script_order(), self.view),
-            (Reach::SlotForNow, Err(_)) if call.check_may_span_shards().is_ok() => Err(ReadError::OtherSlots.into()),
+            (Reach::SlotForNow, Err(_)) => Err(call.check_may_span_shards().map_or_else(Failure::Reply, |()| ReadError::OtherSlots.into())),
             (_, Err(error)) => Err(error.into()),
         }
     }
@@ -129,7 +129,9 @@ impl<'a, 'view> Calls<'a, 'view> {
 
     /// Refuses keys that another shard may have, now or later.
     fn check_place(&self, call: &Call) -> Result<(), ErrorReply> {
-        const NOT_HERE: ErrorReply = ErrorReply::fixed("ERR Script attempted to access a non local key in a cluster node");
+        const NOT_HERE: ErrorReply = ErrorReply::fixed(
+            "ERR Script attempted to access a non local key in a cluster node: declare its keys and give them one hash tag, or use the plain port of a table with transactions: Table",
+        );
         if self.keyspace.is_one_slot {
             return Ok(());
         }
