@@ -74,7 +74,12 @@ async fn expect_lost(client: &mut Connection, after: &str, keys: &[&str]) -> Res
     for read in ["XREAD STREAMS __changes__ #", "XREAD BLOCK 0 STREAMS __changes__ #", "XRANGE __changes__ (# +"] {
         let reply = client.call(&read.replace('#', after)).await?;
         reply.check(read, "-CHANGESLOST")?;
-        for earliest in [reply.to_string().split(' ').nth(1).unwrap_or_default(), "0"] {
+        let named = reply.to_string().split(' ').nth(1).unwrap_or_default().to_owned();
+        let range = client.call(&format!("XRANGE __changes__ {named} +")).await?;
+        Failure::unless(!range.to_string().contains("CHANGESLOST") && range.items().len() == keys.len(), || {
+            format!("from {named}: {range}")
+        })?;
+        for earliest in [&named, "0"] {
             let events = read_all(client, "__changes__", earliest).await?;
             Failure::unless(events.iter().map(|event| &event.fields["key"]).eq(keys), || format!("behind {earliest}: {events:?}"))?;
         }

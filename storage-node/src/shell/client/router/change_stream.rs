@@ -40,7 +40,9 @@ impl Router {
             };
             match read {
                 Err(Failed::Stopped(Stop::Lost(earliest))) if earliest > after => {
-                    (after, is_lost) = (earliest, is_lost || request.start != Start::Earliest || !events.is_empty());
+                    // No event has that id, so a range that begins with it lacks nothing.
+                    let is_in_time = request.start == Start::Earliest || after.next() == Some(earliest);
+                    (after, is_lost) = (earliest, is_lost || !is_in_time || !events.is_empty());
                     reader = self.reader_at(request.slots, Audience::Consumer, after);
                 }
                 _ if is_lost => return Failed::Stopped(Stop::Lost(after)).into(),
