@@ -2,7 +2,7 @@
 
 use crate::{
     Ground,
-    generator::{self, Load, Work, routes::Routes},
+    generator::{self, Load, Work, fill, routes::Routes},
     measure::{
         meter::{self, Latencies},
         sample::median,
@@ -101,9 +101,12 @@ async fn cpu(ground: &Ground) -> Result<(), Failure> {
         return Ok(());
     };
     let clusters = [start(ground, None).await?, start(ground, Some(baseline)).await?];
+    for cluster in &clusters {
+        fill(&Routes::ask(endpoints(cluster), ground.wish.write_keys).await?, ground.wish.value_bytes, 1).await?;
+    }
     for is_on in [false, true] {
         clusters[0].span_shards(is_on).await?;
-        for (name, work) in [("SET", Work::Set), ("GET", Work::Commands("GET K"))] {
+        for (name, work) in [("SET", Work::Set), ("GET", Work::Get)] {
             let (load, mut ratios) = (Load { work, connections: 32, depth: 16, value_bytes: ground.wish.value_bytes }, Vec::new());
             for _ in 0..ground.wish.rounds {
                 // Both run at once, since the machine's speed varies by more than they differ.
@@ -134,6 +137,6 @@ async fn micros(ground: &Ground, cluster: &ProcessCluster, load: Load) -> Result
     let (routes, seconds) = (Routes::plain(endpoints(cluster), ground.wish.write_keys), Cell::new(0.0));
     let read = || seconds.update(|before| meter::cpu_seconds(&cluster.processes()) - before);
     let tally = generator::run_drained(load, routes, ground.times(), read, read).await?;
-    Failure::unless(tally.errors.total() == 0, || format!("{} commands were refused", tally.errors.total()))?;
+    Failure::unless(tally.errors.total() == 0, || format!("commands failed: {}", tally.errors))?;
     Ok(seconds.get() * 1e6 / tally.operations as f64)
 }
