@@ -155,7 +155,7 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::counter(
         "strata_transactions_total",
         &["outcome"],
-        "Transactions across shards that this node has coordinated.",
+        "Transactions across shards that this node has coordinated: committed, aborted or unknown.",
         |node, out| {
             let counts = &node.counters.transactions;
             let outcomes = [("committed", &counts.committed), ("aborted", &counts.aborted), ("unknown", &counts.unknown)];
