@@ -79,6 +79,15 @@ fn commands_take_any_keys_while_the_setting_is_on() -> Result<(), Failure> {
         assert_eq!(replies.iter().map(ToString::to_string).collect::<Vec<_>>(), ["OK", "3", "3", "3"]);
         assert!(Info::read(cluster.ports(0).plain, "transactions").await?.number("strata_transactions_committed")? > 10);
 
+        // Whichever node leads a key, the write behind the setting is told.
+        cluster.spread_leaders().await?;
+        other.run(&["SUBSCRIBE __keyevent@0__:set"]).await?;
+        one.expect("CONFIG SET notify-keyspace-events E$", "OK").await?;
+        for key in ["a", "b", "c"] {
+            one.expect(&format!("SET {key} 1"), "OK").await?;
+            other.read().await?.check("the subscriber", &format!("[message __keyevent@0__:set {key}]"))?;
+        }
+
         cluster.span_shards(false).await?;
         one.expect("RENAME b c", "-CROSSSLOT").await
     })

@@ -6,7 +6,7 @@
 pub mod stored_users;
 
 use super::{access::ClientAccess, node_view::NodeView, router::Router};
-use crate::{host::Event, limits};
+use crate::{host::Event, limits, shell::runtime::deadline};
 use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
 use std::{
@@ -205,6 +205,7 @@ pub async fn keep(node: &NodeView, router: &Router) -> Result<(), ErrorReply> {
         return Ok(());
     }
     let (mut result, router) = (Ok(()), &router.of_table(Bytes::new()));
+    let affects_leaders = changes.iter().any(|change| change.name == NOTIFICATIONS) && router.routes().nodes().nth(1).is_some();
     for Change { name, from, to } in changes {
         if let Reply::Error(error) = router.route(Port::Plain, shared::change_call(name, from, to)).await {
             result = Err(error);
@@ -212,6 +213,10 @@ pub async fn keep(node: &NodeView, router: &Router) -> Result<(), ErrorReply> {
     }
     // Where it was not taken this brings back what the cluster has.
     let _asked_again_soon = learn(node, router).await;
+    // The client expects to be told of its next write, which any node may lead. Nodes do not confirm, but each asks within its period.
+    if affects_leaders && result.is_ok() {
+        deadline::wait_until(deadline::after(Duration::from_millis(limits::SHARED_PERIOD_MILLIS * 3 / 2))).await;
+    }
     result
 }
 
