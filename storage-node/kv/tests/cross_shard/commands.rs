@@ -45,6 +45,8 @@ struct Table {
     latency_ms: u64,
     /// What its coordinators may have.
     memory_bytes: Option<usize>,
+    /// The size of the largest request so far.
+    request_bytes_max: usize,
 }
 
 impl Table {
@@ -77,6 +79,7 @@ impl Table {
             leader.shard.hlc = leader.shard.hlc.max(request.after);
         }
         let call = parse_part(request.to_call().arguments).expect("a node knows every step");
+        self.request_bytes_max = self.request_bytes_max.max(call.arguments.iter().map(|word| word.len()).sum());
         Outcome::of(self.evaluate(call.slot().expect("it names one").expect("it names one"), &call).expect("nothing waits"))
     }
 
@@ -242,6 +245,9 @@ fn patterns_of_sort_reach_all_shards_as_in_one_slot() {
     ];
     check_as_in_one_slot(&[&lists.each_ref().map(String::as_str)[..], &weights].concat(), &lines);
     let mut table = Table::sharded();
+    table.ask(&lists[1]);
+    table.ask(&format!("SORT_RO $2 BY h-*->{long}"));
+    assert!(table.request_bytes_max < 2 << 20, "one request has {} bytes", table.request_bytes_max);
     let script = "redis.call('rpush', 'l', 'a', 'b') redis.call('mset', 'w-a', 2, 'w-b', 1) return redis.call('sort', 'l', 'by', 'w-*')";
     assert_eq!(table.ask(&format!("EVAL \"{script}\" 0")), r#"Array([Bulk(b"b"), Bulk(b"a")])"#);
 }

@@ -12,6 +12,9 @@ use bytes::Bytes;
 /// The shards are asked for so many keys in one round trip.
 const LOOKUPS_AT_ONCE: usize = 1_024;
 
+/// Fewer, once their names and fields have so many bytes. Each has a copy of its pattern, which may be long.
+const LOOKUP_BYTES_AT_ONCE: usize = 1 << 20;
+
 /// What is looked up for an element.
 #[derive(Clone, Copy)]
 pub(super) enum Pattern<'a> {
@@ -54,7 +57,7 @@ impl<'a> Pattern<'a> {
     fn words(self, element: &Bytes) -> Option<Vec<Bytes>> {
         let Pattern::Key { before, after, field } = self else { return None };
         let name = Bytes::from_static(if field.is_some() { b"hget" } else { b"get" });
-        let key = Some([before, element, after].concat()).filter(|key| key.len() <= limits::KEY_BYTES_MAX)?;
+        let key = (before.len() + element.len() + after.len() <= limits::KEY_BYTES_MAX).then(|| [before, element, after].concat())?;
         Some([name, key.into()].into_iter().chain(field.map(Bytes::copy_from_slice)).collect())
     }
 }
@@ -71,16 +74,28 @@ pub(super) fn look_up_all(
         return lookups.try_for_each(|(pattern, element)| take(pattern.look_up(element, view)?, view));
     };
     while lookups.peek().is_some() {
-        let some: Vec<_> = lookups.by_ref().take(LOOKUPS_AT_ONCE).collect();
-        in_shards(&some, view.keyspace().database, ask)?.into_iter().try_for_each(|value| take(value, view))?;
+        in_shards(&mut lookups, view.keyspace().database, ask)?.into_iter().try_for_each(|value| take(value, view))?;
     }
     Ok(())
 }
 
-fn in_shards(lookups: &[(Pattern<'_>, &Bytes)], database: u8, ask: &AskShards<'_>) -> Result<Vec<Option<Bytes>>, Failure> {
-    let mut values: Vec<Option<Bytes>> = lookups.iter().map(|(pattern, element)| pattern.without_key(element)).collect();
-    let calls = lookups.iter().enumerate().filter_map(|(place, (pattern, element))| Some((place, pattern.words(element)?)));
-    let (places, calls): (Vec<usize>, Vec<Vec<Bytes>>) = calls.unzip();
+/// The values of as many lookups as one round trip takes.
+fn in_shards<'a>(
+    lookups: impl Iterator<Item = (Pattern<'a>, &'a Bytes)>,
+    database: u8,
+    ask: &AskShards<'_>,
+) -> Result<Vec<Option<Bytes>>, Failure> {
+    let (mut values, mut places, mut calls, mut bytes) = (Vec::new(), Vec::new(), Vec::new(), 0);
+    for (place, (pattern, element)) in lookups.take(LOOKUPS_AT_ONCE).enumerate() {
+        values.push(pattern.without_key(element));
+        let Some(words) = pattern.words(element) else { continue };
+        bytes += words.iter().map(Bytes::len).sum::<usize>();
+        places.push(place);
+        calls.push(words);
+        if bytes >= LOOKUP_BYTES_AT_ONCE {
+            break;
+        }
+    }
     let replies = if calls.is_empty() { Vec::new() } else { ask(database, calls)? };
     for (place, reply) in places.into_iter().zip(replies) {
         match reply {
