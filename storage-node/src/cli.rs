@@ -1,6 +1,7 @@
 //! The subcommands of `strata-node`, one module each. `run` is the default: a node of a cluster.
 
 pub mod bucket_arguments;
+pub mod hot_keys;
 #[cfg(feature = "disk")]
 pub mod rehearse;
 pub mod remove_archive;

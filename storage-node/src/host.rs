@@ -36,7 +36,7 @@ mod shard;
 mod testing;
 
 pub use archive::{first_catalog, required_files};
-pub use command::{Command, NotDone, Outcome, ReplyRoom};
+pub use command::{Command, MovingAverages, NotDone, Outcome, ReplyRoom};
 pub use event::{AppendId, Effect, Event, Restart, Wants};
 pub use event_log::{HostEvent, InTerm};
 pub use files::{FilesDone, FilesWork, ReplayError, count_foreign, digest, pack, replay, seal, supply_file, take_census};
@@ -97,6 +97,11 @@ impl<T> Host<T> {
     /// Where readers count their requests for cold data, for the node's report.
     pub fn cold_reads(&self) -> Arc<std::sync::atomic::AtomicU64> {
         self.control().node().common.cold_reads.clone()
+    }
+
+    /// How often a tablet has kept committed entries waiting.
+    pub fn write_stalls(&self) -> Arc<std::sync::atomic::AtomicU64> {
+        self.control().node().common.write_stalls.clone()
     }
 
     /// One of the machines that [`Placement::machines`] names.

@@ -253,6 +253,12 @@ pub const PLEDGE_MILLIS: u64 = 400;
 /// Ticks between two looks at the sizes of log and tablets.
 pub const MAINTENANCE_TICKS: u64 = 20;
 
+/// Maximum number of keys whose work a leader counts. A new one replaces the lightest. Together they take 50 kB at most.
+pub const HOT_KEYS_COUNTED: usize = 256;
+
+/// Likewise of slots. Only the heaviest one is reported.
+pub const HOT_SLOTS_COUNTED: usize = 16;
+
 /// Ticks between two looks for keys whose time has come, and for what nothing names any more.
 pub const EXPIRY_TICKS: u64 = 10;
 

@@ -3,7 +3,7 @@
 use clap::{Parser, Subcommand};
 use std::{ffi::CStr, io::Write, path::PathBuf, process::ExitCode, ptr::null_mut};
 use strata_node::{
-    cli::{rehearse, remove_archive, standalone, verify_bucket, verify_replicas},
+    cli::{hot_keys, rehearse, remove_archive, standalone, verify_bucket, verify_replicas},
     config::Config,
     shell::governor,
 };
@@ -82,6 +82,8 @@ enum Command {
     ///
     /// Exit codes: 0 if all are equal, 1 if some differ, 2 if some could not be compared.
     VerifyReplicas(verify_replicas::Arguments),
+    /// Prints the hottest keys of the shards that the node on this machine leads, as JSON. `kubectl strata top --keys` runs it in each pod.
+    HotKeys(hot_keys::Arguments),
 }
 
 #[expect(clippy::disallowed_methods, reason = "the one place that reads the environment, for the configuration")]
@@ -95,6 +97,9 @@ fn main() -> ExitCode {
         Some(Command::Rehearse(backup)) => signal_hook::low_level::exit(rehearse::run(backup, std::env::vars())),
         Some(Command::RemoveArchive(archive)) => return remove_archive::run(archive, std::env::vars()),
         Some(Command::VerifyReplicas(cluster)) => return verify_replicas::run(cluster, std::env::vars()),
+        Some(Command::HotKeys(node)) => {
+            return hot_keys::run(node, std::env::vars()).map_or_else(|error| fail(&*error), |()| ExitCode::SUCCESS);
+        }
         Some(Command::CheckConfig) | None => {}
     }
     let config = match Config::load(&arguments.config, std::env::vars()) {

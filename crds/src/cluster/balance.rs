@@ -13,6 +13,10 @@ use serde::{Deserialize, Serialize};
 pub struct Balance {
     /// Settings for spreading shard leaders evenly over the nodes. Leaders do more work than followers.
     pub leaders: LeaderBalance,
+    /// Whether leaders move away from a busy node to nodes that have less to do. The number of leaders on a node may then differ by more
+    /// than `leaders.tolerance`. A change applies without a restart. Default: false.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub load: bool,
     /// Maximum rate, in bytes per second, at which each node copies replicas to other nodes. The value must be at least 1M. Uploads of
     /// checkpoints and backups count against the same limit. A lower rate disturbs clients less; a higher rate replaces lost replicas
     /// sooner. A change applies at once, without a restart. Default: 100Mi.
@@ -22,7 +26,7 @@ pub struct Balance {
 
 impl Default for Balance {
     fn default() -> Balance {
-        Balance { leaders: LeaderBalance::default(), rate: Size("100Mi".to_owned()) }
+        Balance { leaders: LeaderBalance::default(), load: false, rate: Size("100Mi".to_owned()) }
     }
 }
 

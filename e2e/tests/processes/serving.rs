@@ -2,6 +2,7 @@
 
 pub mod all_keys;
 pub mod followers;
+mod hot_keys;
 mod read_order;
 
 use futures_util::{StreamExt, TryStreamExt, stream};

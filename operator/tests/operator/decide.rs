@@ -104,6 +104,7 @@ fn empty_node(store: StoreId, pod: &str) -> Report {
         may_add_archive: true,
         stored_level: Default::default(),
         is_log_full: false,
+        load: None,
         integrity: Default::default(),
         store,
         life: 1,

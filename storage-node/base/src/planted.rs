@@ -353,6 +353,12 @@ mistakes! {
     SlabOverHeldKey = "slab-over-held-key",
     /// A clone that becomes a standby keeps its intents and commit rows.
     StandbyResolvesIntents = "standby-resolves-intents",
+    /// A shard moves by load although it has just moved.
+    LoadWithoutRest = "load-without-rest",
+    /// The balance of the numbers of leaders ignores load, and undoes what was moved for it.
+    CountsUndoLoad = "counts-undo-load",
+    /// A node whose load is unknown counts as idle.
+    UnknownIsIdle = "unknown-is-idle",
 }
 
 #[cfg(feature = "planted")]

@@ -16,6 +16,7 @@ use strata_archive::format::documents::AttachmentDocument;
 use strata_base::ShardId;
 
 mod attachment;
+mod cache_usage;
 mod cached;
 mod damage;
 mod digest;
@@ -26,6 +27,7 @@ mod read_set;
 mod rocks;
 
 pub use attachment::{Attachment, Supply};
+pub use cache_usage::CacheUsage;
 pub use cached::{CachedTablet, Listed, RecordCache};
 pub use damage::DamageMark;
 pub use digest::TabletDigest;
@@ -206,6 +208,11 @@ pub trait Tablet: Send + Sync {
 
     /// The size of its files, in bytes. Waits for no disk.
     fn file_bytes(&self) -> u64;
+
+    /// About how many bytes compactions must rewrite until every level is within its size. Waits for no disk.
+    fn compaction_debt_bytes(&self) -> u64 {
+        0
+    }
 
     /// A key at a random place in the files of the meta family, if there are any. Where many keys lie is the likelier. Waits for no disk.
     fn sample_key(&self, random: u64) -> Option<Bytes>;

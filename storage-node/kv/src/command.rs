@@ -215,6 +215,7 @@ mod sunion;
 mod sunionstore;
 mod sunsubscribe;
 pub(crate) mod time;
+mod topkeys;
 mod touch;
 mod ttl;
 mod r#type;
@@ -366,6 +367,8 @@ pub enum Merge {
     Concatenate,
     /// All are `+OK`.
     AllOk,
+    /// The hottest keys among those of all arrays, as TOPKEYS has them.
+    Hottest,
 }
 
 /// A call that names an existing command and has the right number of arguments.

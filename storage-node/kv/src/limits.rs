@@ -151,6 +151,9 @@ pub const CUT_ANEW_BYTES_MAX: usize = 1 << 20;
 /// The most bytes of what a client sent that an error shows: Redis's figure for unknown commands.
 pub const SHOWN_BYTES_MAX: usize = 128;
 
+/// Maximum number of keys that TOPKEYS shows. A higher count is refused.
+pub const HOT_KEYS_SHOWN_MAX: usize = 100;
+
 /// The most records one SCAN, HSCAN or expiry step visits: bounds the time a command holds its shard's loop. Without a ticket SCAN exceeds it
 /// for one hash tag with more keys than that.
 pub const SCAN_RECORDS_MAX: usize = 10_000;

@@ -37,6 +37,7 @@ pub(crate) mod index;
 mod key_scans;
 mod libraries;
 mod lists;
+pub mod load;
 mod lookup;
 mod memory;
 mod mirrored;
@@ -98,6 +99,7 @@ pub struct View<'a> {
     pub(crate) reach: scripts::Reach<'a>,
     pub(crate) locks: side::Locks,
     access: held::Access<'a>,
+    hot_keys: Option<&'a dyn load::HotKeys>,
     notes: notes::Notes,
     markers: rows::Markers,
     passed: wanted::Passed,
@@ -167,6 +169,7 @@ impl<'a> View<'a> {
             reach: scripts::Reach::Slot,
             locks: side::Locks::default(),
             access: held::Access::default(),
+            hot_keys: None,
             notes: notes::Notes::default(),
             markers: rows::Markers::default(),
             passed: wanted::Passed::default(),

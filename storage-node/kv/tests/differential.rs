@@ -431,6 +431,7 @@ const TABLE_DIFFERENCES: &[(&str, &str)] = &[
     ("keyrange", "Strata's own"),
     ("lock", "Strata's own"),
     ("once", "Strata's own"),
+    ("topkeys", "Strata's own"),
     ("unlock", "Strata's own"),
     ("withlock", "Strata's own"),
     ("waitarchived", "Strata's own"),

@@ -16,6 +16,7 @@
 
 mod catalog;
 mod integrity;
+mod load;
 mod order;
 mod replicas;
 mod report;
@@ -26,6 +27,7 @@ pub use catalog::{
     Catalog, Durability, Load, Recovery, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport,
 };
 pub use integrity::{DamagedReplica, Integrity, ScrubReport};
+pub use load::{Averages, HOT_KEYS_PATH, HotKey, HotSlot, NodeLoad, ShardLoad};
 pub use order::{
     Answer, ArchiveClaim, ArchivePlace, Member, MemberChange, MemberRole, NodeAddress, Order, OrderKind, RecordedBackup, RefusalClass,
     RestoreOrder, RestoreShard, ShardOrigin,

@@ -1,6 +1,6 @@
 //! The part of a report that needs no certificate: ids and numbers. It has no text, which could quote a key or a password hash.
 
-use crate::{Progress, ShardArchive, ShardReport, ShardRole, SplitWork};
+use crate::{Progress, ShardArchive, ShardLoad, ShardReport, ShardRole, SplitWork};
 use serde::{Deserialize, Serialize};
 use strata_base::{PeerId, ShardId, SlotRange, TableId};
 
@@ -25,12 +25,28 @@ pub struct ReplicaSummary {
     pub archive: Option<ShardArchive>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub split_work: Option<SplitWork>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load: Option<ShardLoad>,
 }
 
 impl From<ShardReport> for ReplicaSummary {
     fn from(report: ShardReport) -> ReplicaSummary {
         let ShardReport {
-            shard, table, slots, peer, role, term, committed, keys, file_bytes, stopped, progress, archive, split_work, ..
+            shard,
+            table,
+            slots,
+            peer,
+            role,
+            term,
+            committed,
+            keys,
+            file_bytes,
+            stopped,
+            progress,
+            archive,
+            split_work,
+            load,
+            ..
         } = report;
         ReplicaSummary {
             shard,
@@ -46,6 +62,7 @@ impl From<ShardReport> for ReplicaSummary {
             progress,
             archive,
             split_work,
+            load,
         }
     }
 }

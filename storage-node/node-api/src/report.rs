@@ -1,6 +1,6 @@
 //! Reports: what a node says of itself. Every number is as of one moment.
 
-use crate::{Integrity, Member, Recovery, ShardOrigin, SplitWork, StreamReport, TablesReport};
+use crate::{Integrity, Member, NodeLoad, Recovery, ShardLoad, ShardOrigin, SplitWork, StreamReport, TablesReport};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strata_base::{ArchiveEpoch, Epoch, FeatureLevel, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
@@ -76,6 +76,9 @@ pub struct Report {
     /// Damage on its disk.
     #[serde(default, skip_serializing_if = "Integrity::is_default")]
     pub integrity: Integrity,
+    /// How busy it is. None from an older build, and in the first seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load: Option<NodeLoad>,
 }
 
 /// The certificate that a node shows to other nodes and to the operator, and whose certificates it accepts. Certificates are told by their
@@ -361,6 +364,12 @@ pub struct ShardReport {
     /// Set while the voters that are not banned are too few for a quorum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub survivor: Option<Survivor>,
+    /// The number of the shard loop that has this replica. Older builds never say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shard_loop: Option<u16>,
+    /// Of a leader that serves. Older builds never say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load: Option<ShardLoad>,
 }
 
 impl ShardReport {

@@ -298,6 +298,7 @@ impl Node {
             look_regularly(reload).await;
             Ok(())
         });
+        self.tasks.spawn(node.host.clone().measure_load().map(Ok));
         self.tasks.spawn(listener::close_idle(node.clone()).map(Ok));
         self.tasks.spawn(listener::evict_stalled(node.clone()).map(Ok));
         let router = Router::new(node.clone(), self.peers.clone());

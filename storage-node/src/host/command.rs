@@ -1,5 +1,6 @@
 //! A client's command on its way to a shard, and its outcome.
 
+mod load;
 mod meter;
 mod room;
 mod time_slice;
@@ -7,6 +8,8 @@ mod write_memory;
 
 use super::shard::Grant;
 use crate::pipeline::retry::Tag;
+pub use load::MovingAverages;
+pub(crate) use load::{LoadCounter, Thread};
 pub(crate) use meter::{Meter, Metering};
 pub use room::ReplyRoom;
 use std::sync::Arc;

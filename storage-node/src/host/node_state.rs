@@ -89,6 +89,8 @@ pub(crate) struct Common {
     pub(super) thawing_bytes: Arc<AtomicU64>,
     /// The number of requests for cold data that readers have sent.
     pub(super) cold_reads: Arc<AtomicU64>,
+    /// The number of times that a tablet has begun to keep committed entries waiting.
+    pub(super) write_stalls: Arc<AtomicU64>,
 }
 
 impl NodeState {
@@ -102,7 +104,7 @@ impl NodeState {
         routes.set_catalog(Arc::new(serde_json::from_value(identity.catalog.clone()).unwrap_or_default()));
         let record_cache = Arc::new(RecordCache::new(settings.record_cache_bytes, settings.seed));
         let write_pool = WritePool::new(&settings.memory);
-        let (written_bytes, proposed_bytes, digests, moments, thawing_bytes, cold_reads) = Default::default();
+        let (written_bytes, proposed_bytes, digests, moments, thawing_bytes, cold_reads, write_stalls) = Default::default();
         NodeState {
             version: 0,
             tick: 0,
@@ -137,6 +139,7 @@ impl NodeState {
                 write_pool,
                 thawing_bytes,
                 cold_reads,
+                write_stalls,
             }),
         }
     }

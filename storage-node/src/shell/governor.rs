@@ -14,6 +14,7 @@ use std::{
     thread::park_timeout,
     time::Duration,
 };
+use strata_engine::tablet::CacheUsage;
 
 /// Above this share of the limit, in percent, freed pages go back to the system.
 const PURGE_PERCENT: u64 = 65;
@@ -48,6 +49,8 @@ pub trait Caches: Send + Sync {
     fn bytes(&self) -> u64;
     /// Sets the capacity of the block cache, and the budget of the memtables.
     fn resize(&self, bytes: u64, memtable_bytes: u64);
+    /// The use of the block cache.
+    fn usage(&self) -> CacheUsage;
 }
 
 #[cfg(feature = "disk")]
@@ -59,6 +62,10 @@ impl Caches for strata_engine::tablet::RocksTabletStore {
     fn resize(&self, bytes: u64, memtable_bytes: u64) {
         self.resize_block_cache(bytes as usize);
         self.resize_memtables(memtable_bytes as usize);
+    }
+
+    fn usage(&self) -> CacheUsage {
+        self.block_cache_usage()
     }
 }
 
@@ -108,6 +115,11 @@ impl Governor {
         let accounted_bytes = BASE_BYTES + used_bytes - socket_bytes(&usage) + self.caches.bytes() + host.record_cache.bytes();
         let block_cache_bytes = self.state.lock().unwrap_or_else(PoisonError::into_inner).block_cache_bytes;
         MemoryReport { plan: self.plan, usage, used_bytes, accounted_bytes, block_cache_bytes, allocated_bytes, resident_bytes }
+    }
+
+    /// The use of the block cache.
+    pub fn block_cache_usage(&self) -> CacheUsage {
+        self.caches.usage()
     }
 
     /// Takes a resident size, and returns the pause until the next check in milliseconds.
@@ -195,6 +207,10 @@ mod tests {
 
         fn resize(&self, bytes: u64, _: u64) {
             self.store(bytes, Relaxed);
+        }
+
+        fn usage(&self) -> CacheUsage {
+            CacheUsage { used_bytes: self.bytes(), ..CacheUsage::default() }
         }
     }
 

@@ -5,7 +5,7 @@ use crate::repository::File;
 use std::{collections::BTreeMap, fmt::Write};
 
 /// Commands that Redis does not have.
-const OWN: [&str; 9] = ["breaklock", "hop", "keyrange", "lock", "mirror", "once", "unlock", "waitarchived", "withlock"];
+const OWN: [&str; 10] = ["breaklock", "hop", "keyrange", "lock", "mirror", "once", "topkeys", "unlock", "waitarchived", "withlock"];
 
 /// The page of all commands of Redis. `known` is the file with the lists `MISSING` and `DIFFERENT`, `files` are those of the commands: what has a row
 /// there is never missing.

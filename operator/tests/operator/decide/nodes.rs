@@ -29,13 +29,12 @@ impl World {
         node.epoch = node.epoch.max(order.epoch);
         match &order.order {
             OrderKind::Join => node.state = NodeState::Member { cluster: order.cluster.clone(), incarnation: order.incarnation },
-            OrderKind::Directory { .. } | OrderKind::ForceMembers { .. } => {}
             OrderKind::DiscardStore { .. } | OrderKind::AcceptLoss { .. } => node.integrity.quarantine = None,
             OrderKind::Ban { stores } => node.banned.extend(stores),
             OrderKind::ChangeCatalog { catalog } => node.tables.get_or_insert_default().catalog = catalog.clone(),
             OrderKind::ChangeMembers { shard, changes, .. } => self.change_members(*shard, order.store, changes),
-            OrderKind::RecordBackup { .. } | OrderKind::ReleaseBackup { .. } => {}
-            OrderKind::Checkpoint { .. } | OrderKind::TrimArchive { .. } | OrderKind::Compare { .. } => {}
+            OrderKind::RecordBackup { .. } | OrderKind::ReleaseBackup { .. } | OrderKind::ForceMembers { .. } => {}
+            OrderKind::Checkpoint { .. } | OrderKind::TrimArchive { .. } | OrderKind::Compare { .. } | OrderKind::Directory { .. } => {}
             OrderKind::OpenArchive { claim } => {
                 let archive = node.archive.get_or_insert_with(|| archiving(&["claiming"]));
                 archive.unpublished = (node.restore.is_some() && !archive.is_published).then(|| Box::new(claim.clone()));
@@ -86,6 +85,8 @@ impl World {
                     frozen: None,
                     needs_source: None,
                     half_bytes: None,
+                    shard_loop: None,
+                    load: None,
                     split_work: None,
                     recoveries: Vec::new(),
                     survivor: None,

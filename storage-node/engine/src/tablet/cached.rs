@@ -238,6 +238,10 @@ impl Tablet for CachedTablet {
         self.tablet.file_bytes()
     }
 
+    fn compaction_debt_bytes(&self) -> u64 {
+        self.tablet.compaction_debt_bytes()
+    }
+
     fn sample_key(&self, random: u64) -> Option<Bytes> {
         self.tablet.sample_key(random)
     }

@@ -12,7 +12,7 @@ use rocksdb::{
     ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, FlushOptions, IteratorMode, Options, ReadOptions, ReadTier, Snapshot, WriteBatch,
     WriteOptions,
     checkpoint::Checkpoint,
-    properties::{ACTUAL_DELAYED_WRITE_RATE, IS_WRITE_STOPPED, LIVE_SST_FILES_SIZE},
+    properties::{ACTUAL_DELAYED_WRITE_RATE, ESTIMATE_PENDING_COMPACTION_BYTES, IS_WRITE_STOPPED, LIVE_SST_FILES_SIZE},
 };
 use std::{
     collections::BTreeMap,
@@ -516,6 +516,10 @@ impl Tablet for RocksTablet {
 
     fn file_bytes(&self) -> u64 {
         self.sum_of(LIVE_SST_FILES_SIZE.as_c_str()) + self.number(TabletFamily::Data, LIVE_BLOB_FILES_SIZE)
+    }
+
+    fn compaction_debt_bytes(&self) -> u64 {
+        self.sum_of(ESTIMATE_PENDING_COMPACTION_BYTES.as_c_str())
     }
 }
 

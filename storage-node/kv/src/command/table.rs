@@ -318,6 +318,7 @@ pub static TABLE: &[&Spec] = &[
     &super::sunionstore::SPEC,
     &super::sunsubscribe::SPEC,
     &super::time::SPEC,
+    &super::topkeys::SPEC,
     &super::touch::SPEC,
     &super::ttl::SPEC,
     &super::r#type::SPEC,
@@ -440,6 +441,7 @@ fn tips(spec: &Spec) -> Vec<&'static str> {
     let response = match merge {
         Merge::Sum => Some("response_policy:agg_sum"),
         Merge::AllOk => Some("response_policy:all_succeeded"),
+        Merge::Hottest => Some("response_policy:special"),
         Merge::InKeyOrder | Merge::Concatenate => None,
     };
     std::iter::once(request).chain(response).collect()

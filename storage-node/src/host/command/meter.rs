@@ -1,14 +1,15 @@
-//! Meters an evaluation: what a command gathers is taken from its room first. What it only visits costs nothing.
+//! Meters an evaluation: what a command gathers is taken from its room first. What it only visits costs no memory, and counts as load.
 
-use super::{ReplyRoom, WriteMemory, write_memory::WRITE_TOO_LARGE};
+use super::{LoadCounter, ReplyRoom, Thread, WriteMemory, write_memory::WRITE_TOO_LARGE};
 use crate::memory::{Account, Shortage, limits};
 use bytes::Bytes;
 use std::{
     cell::{Cell, OnceCell, RefCell},
     sync::Arc,
 };
+use strata_base::Hlc;
 use strata_kv::{
-    Failure, Family, Read, ReadError, Reply, View, Visitor,
+    Facts, Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor,
     command::Call,
     format::{cold::Frame, record::Stub},
 };
@@ -35,11 +36,30 @@ pub(crate) struct Meter<'a> {
     failure: OnceCell<Failure>,
     /// None on the loop, which evaluates one entry at a time.
     effects: Option<&'a RefCell<WriteMemory>>,
+    /// None where the replica does not lead.
+    load: Option<(&'a LoadCounter, Thread)>,
+    /// The number of records that were read.
+    records: Cell<u64>,
 }
 
 impl<'a> Meter<'a> {
     pub(crate) fn new(reader: &'a dyn Read, room: &'a ReplyRoom, metering: Metering) -> Meter<'a> {
-        Meter { reader, room, metering, claimed: Cell::new(0), failure: OnceCell::new(), effects: None }
+        Meter { reader, room, metering, claimed: Cell::new(0), failure: OnceCell::new(), effects: None, load: None, records: Cell::new(0) }
+    }
+
+    /// The same meter on a leader.
+    pub(crate) fn counting(mut self, load: Option<&'a LoadCounter>, thread: Thread) -> Meter<'a> {
+        self.load = load.map(|load| (load, thread));
+        self
+    }
+
+    /// A view of this reader.
+    pub(crate) fn view<'v>(&'v self, overlay: &'v mut Overlay, hlc: Hlc, facts: Facts) -> View<'v> {
+        let view = View::with_facts(self, overlay, hlc, facts);
+        match self.load {
+            Some((load, _)) => view.with_hot_keys(load),
+            None => view,
+        }
     }
 
     /// The same meter for an offloaded write.
@@ -52,10 +72,17 @@ impl<'a> Meter<'a> {
     /// [`ReadError::Cold`]. What it has claimed otherwise stays in the room, for [`ReplyRoom::take`] or the next evaluation.
     pub(crate) fn evaluate(&self, call: &Call, view: &mut View<'_>) -> Result<Reply, Failure> {
         let result = call.try_evaluate(view);
-        if let Ok(reply) = &result {
-            self.claim(ReplyRoom::cost(reply.size()), true);
+        let reply_bytes = result.as_ref().ok().map(Reply::size);
+        if let Some(bytes) = reply_bytes {
+            self.claim(ReplyRoom::cost(bytes), true);
         }
-        let Some(failure) = self.failure.get() else { return result };
+        let Some(failure) = self.failure.get() else {
+            // An attempt that has missed a cache is repeated. A new leader has many of those, which say nothing about its shard.
+            if let Some((load, thread)) = self.load.filter(|_| !matches!(result, Err(Failure::Read(_)))) {
+                load.count(thread, call, view, self.records.get(), reply_bytes.unwrap_or(0));
+            }
+            return result;
+        };
         if result.is_ok() {
             view.undo();
         }
@@ -93,8 +120,14 @@ impl<'a> Meter<'a> {
         Ok(())
     }
 
+    /// For one lookup or scan, which counts as a record.
     fn reader(&self) -> Result<&dyn Read, ReadError> {
+        self.count_record();
         if self.failure.get().is_none() { Ok(self.reader) } else { Err(ReadError::Cold) }
+    }
+
+    fn count_record(&self) {
+        self.records.set(self.records.get() + 1);
     }
 }
 
@@ -112,11 +145,17 @@ impl Read for Meter<'_> {
     }
 
     fn scan(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
-        self.reader()?.scan(family, from, to, visit)
+        self.reader()?.scan(family, from, to, &mut |key, value| {
+            self.count_record();
+            visit(key, value)
+        })
     }
 
     fn scan_back(&self, family: Family, from: &[u8], to: &[u8], visit: &mut Visitor<'_>) -> Result<(), ReadError> {
-        self.reader()?.scan_back(family, from, to, visit)
+        self.reader()?.scan_back(family, from, to, &mut |key, value| {
+            self.count_record();
+            visit(key, value)
+        })
     }
 
     fn frame(&self, stub: Stub) -> Option<Arc<Frame>> {

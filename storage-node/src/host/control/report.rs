@@ -24,6 +24,7 @@ impl Control {
             may_add_archive: self.state.identity.archive.is_null(),
             stored_level: FeatureLevel(identity.format),
             is_log_full: false,
+            load: None,
             store: identity.store,
             banned: identity.banned.clone(),
             life: self.state.life,

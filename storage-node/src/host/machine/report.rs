@@ -5,8 +5,8 @@ use crate::host::{Machine, archive::ArchiveView, shard::Departure};
 use std::collections::BTreeMap;
 use strata_base::{ShardId, TableId};
 use strata_node_api::{
-    ArchiveReport, CheckpointReport, Checkpointing, DamagedReplica, Frozen, Problem, Report, RestoreReport, ShardArchive, ShardReport,
-    ShardRole, SourceNeed, SplitWork,
+    ArchiveReport, CheckpointReport, Checkpointing, DamagedReplica, Frozen, HotKey, Problem, Report, RestoreReport, ShardArchive,
+    ShardReport, ShardRole, SourceNeed, SplitWork,
 };
 
 /// One machine's part of a [`Report`].
@@ -111,6 +111,16 @@ impl<T> Machine<T> {
     /// Of a shard loop: how far its shutdown is.
     pub fn departure(&self) -> Departure {
         if let Core::Loop(shards) = &self.core { shards.departure(self.env.tick, &self.archive) } else { Departure::default() }
+    }
+
+    /// Of a shard loop: the hottest keys of each shard that it leads.
+    pub fn hot_keys(&self) -> Vec<HotKey> {
+        if let Core::Loop(shards) = &self.core { shards.hot_keys() } else { Vec::new() }
+    }
+
+    /// Of a shard loop: about how many bytes the compactions of its tablets are behind.
+    pub fn compaction_debt_bytes(&self) -> u64 {
+        if let Core::Loop(shards) = &self.core { shards.compaction_debt_bytes() } else { 0 }
     }
 
     /// Of the archiver: the age of the oldest state that the checkpoints of led shards hold, and the interval that should bound it; both in

@@ -20,7 +20,7 @@ use crate::{
     agreement::{Agreed, AgreementKind},
     bridge::LogReader,
     descriptor::{Applied, Descriptor, LastSplit, ReplicaRecord},
-    host::{Led, NotDone, node_state::NodeState},
+    host::{Led, NotDone, command::LoadCounter, node_state::NodeState},
 };
 use bytes::Bytes;
 use std::{collections::BTreeMap, sync::Arc};
@@ -62,6 +62,8 @@ pub(super) struct Replica<T> {
     pub(super) lead: Lead,
     /// Where readers say which values are used again.
     pub(super) uses: Option<Arc<Uses>>,
+    /// Where commands are counted, while it leads and serves.
+    pub(super) load: Option<Arc<LoadCounter>>,
     /// The last entry applied that holds commands; too late rather than too early.
     pub(super) last_write: u64,
     /// The documents that the shard agreed on last.
@@ -94,6 +96,7 @@ impl<T> Replica<T> {
             stopped: None,
             lead: Lead::Not,
             uses: None,
+            load: None,
             last_write: 0,
             agreed: BTreeMap::new(),
             compared: None,
@@ -199,6 +202,11 @@ impl<T> Replica<T> {
     /// Whether it leads and serves.
     pub(super) fn is_serving(&self) -> bool {
         matches!(self.lead, Lead::Serving(_)) && self.stopped.is_none()
+    }
+
+    /// Counts its load from zero: it has begun to serve, or has other slots.
+    pub(super) fn restart_load(&mut self, now_ms: u64) {
+        self.load = self.is_serving().then(|| Arc::new(LoadCounter::new(self.slots(), now_ms)));
     }
 
     /// Everything one replica has to do now.

@@ -1,6 +1,7 @@
 //! What control and the archiver see of a shard loop. It is true of one moment, which may be long ago.
 
 pub(super) mod first_checkpoint;
+mod load;
 pub(super) mod loops;
 mod report;
 

@@ -36,6 +36,7 @@ impl<T> ShardTurn<'_, T> {
         }
         if tick.is_multiple_of(limits::MAINTENANCE_TICKS) {
             self.truncate_logs();
+            self.replicas.values().flat_map(|replica| &replica.load).for_each(|load| load.advance(self.cx.env.now.monotonic_ms));
         }
         self.cx.env.write_event_log();
     }

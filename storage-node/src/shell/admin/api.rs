@@ -13,7 +13,8 @@ use axum::{
 };
 use std::{sync::Arc, time::Duration};
 use strata_node_api::{
-    Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPLICAS_PATH, REPORT_PATH, RefusalClass, ReplicaSummary, Report, Trust,
+    Answer, BODY_BYTES_MAX, HOT_KEYS_PATH, HotKey, ORDERS_PATH, Order, REPLICAS_PATH, REPORT_PATH, RefusalClass, ReplicaSummary, Report,
+    Trust,
 };
 use tokio::time::timeout;
 
@@ -35,6 +36,7 @@ pub struct Api {
 pub fn router(api: Api) -> Router {
     Router::new()
         .route(REPORT_PATH, get(report))
+        .route(HOT_KEYS_PATH, get(hot_keys))
         .route(ORDERS_PATH, post(order))
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .with_state(api)
@@ -59,6 +61,10 @@ async fn report(State(api): State<Api>) -> Response {
             (StatusCode::SERVICE_UNAVAILABLE, format!("the node did not respond within {seconds} s: its disk may hang")).into_response()
         }
     }
+}
+
+async fn hot_keys(State(api): State<Api>) -> Result<Json<Vec<HotKey>>, StatusCode> {
+    api.host.hot_keys().await.map(Json).ok_or(StatusCode::SERVICE_UNAVAILABLE)
 }
 
 async fn order(State(api): State<Api>, body: Result<Json<Order>, JsonRejection>) -> Response {

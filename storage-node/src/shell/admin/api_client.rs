@@ -12,7 +12,7 @@ use hyper_util::{
 use rustls::{ClientConfig, pki_types::ServerName};
 use serde::de::DeserializeOwned;
 use std::time::Duration;
-use strata_node_api::{Answer, BODY_BYTES_MAX, ORDERS_PATH, Order, REPORT_PATH, Report};
+use strata_node_api::{Answer, BODY_BYTES_MAX, HOT_KEYS_PATH, HotKey, ORDERS_PATH, Order, REPORT_PATH, Report};
 
 /// Calls nodes of one cluster. Every call is a connection of its own, so that a node that died leaves no dead one behind.
 pub struct ApiClient {
@@ -39,6 +39,11 @@ impl ApiClient {
     /// What the node at `host:port` says of itself.
     pub async fn report(&self, node: &str) -> Result<Report, String> {
         self.call(Request::get(format!("https://{node}{REPORT_PATH}")), Bytes::new()).await
+    }
+
+    /// The hottest keys of the shards that the node at `host:port` leads.
+    pub async fn hot_keys(&self, node: &str) -> Result<Vec<HotKey>, String> {
+        self.call(Request::get(format!("https://{node}{HOT_KEYS_PATH}")), Bytes::new()).await
     }
 
     /// Gives an order to the node at `host:port`. A refusal is an answer, not an error; after an error nobody knows whether it was obeyed.

@@ -12,6 +12,7 @@ use crate::shell::{
     runtime::threads::HostHandle,
 };
 use std::sync::{Arc, atomic::Ordering::Relaxed};
+use strata_engine::tablet::CacheUsage;
 use strata_node_api::{ArchiveReport, Heard, Report, ShardReport, ShardRole};
 use strata_telemetry::metrics::Metric;
 
@@ -26,6 +27,11 @@ pub struct Scrape {
     evicted_clients: u64,
     latencies: Histograms,
     memory: MemoryReport,
+    record_cache: CacheUsage,
+    record_cache_budget_bytes: u64,
+    block_cache: CacheUsage,
+    compaction_debt_bytes: u64,
+    write_stalls: u64,
     findings: Arc<Findings>,
     /// Milliseconds since the Unix epoch.
     now_ms: u64,
@@ -34,10 +40,14 @@ pub struct Scrape {
 impl Scrape {
     /// None where the event loop does not answer in time.
     pub async fn take(host: &HostHandle, counters: Arc<ClientCounters>, clients: &Clients, governor: &Governor) -> Option<Scrape> {
-        let parts = host.look_at_all(|machine| (machine.report(), machine.unready(), machine.checkpoint_age())).await?;
+        let parts = host
+            .look_at_all(|machine| (machine.report(), machine.unready(), machine.compaction_debt_bytes(), machine.checkpoint_age()))
+            .await?;
+        let compaction_debt_bytes = parts.iter().map(|(_, _, bytes, _)| bytes).sum();
         let is_ready = parts.iter().all(|(_, unready, ..)| unready.is_none());
         let checkpoint_age = parts.iter().find_map(|(.., age)| *age);
         let mut report = crate::host::ReportPart::join(parts.into_iter().map(|(part, ..)| part));
+        report.load = host.load();
         let routes = host.routes.borrow().clone();
         // A peer that was never heard has been silent since the start; one that left the cluster is no peer.
         let silence = |store| report.heard.iter().find(|heard| heard.store == store).map_or(report.uptime_millis, |heard| heard.millis_ago);
@@ -55,6 +65,11 @@ impl Scrape {
             evicted_clients: clients.evictor.evicted.load(Relaxed),
             latencies,
             memory: governor.report(host),
+            record_cache: host.record_cache.usage(),
+            record_cache_budget_bytes: host.record_cache.budget_bytes(),
+            block_cache: governor.block_cache_usage(),
+            compaction_debt_bytes,
+            write_stalls: host.write_stalls.load(Relaxed),
         })
     }
 
@@ -122,6 +137,50 @@ pub const METRICS: &[Metric<Scrape>] = &[
     }),
     Metric::gauge("strata_block_cache_capacity_bytes", &[], "Capacity of the block cache, less what it has lent.", |node, out| {
         out.set(node.memory.block_cache_bytes);
+    }),
+    Metric::gauge("strata_block_cache_used_bytes", &[], "Memory that the block cache takes.", |node, out| {
+        out.set(node.block_cache.used_bytes);
+    }),
+    Metric::counter("strata_block_cache_hits_total", &[], "Lookups that the block cache has answered.", |node, out| {
+        out.set(node.block_cache.hits);
+    }),
+    Metric::counter("strata_block_cache_misses_total", &[], "Other lookups in it, also those of compactions.", |node, out| {
+        out.set(node.block_cache.misses);
+    }),
+    Metric::gauge("strata_record_cache_capacity_bytes", &[], "Capacity of the record cache.", |node, out| {
+        out.set(node.record_cache_budget_bytes);
+    }),
+    Metric::gauge("strata_record_cache_used_bytes", &[], "Memory that the record cache takes.", |node, out| {
+        out.set(node.record_cache.used_bytes);
+    }),
+    Metric::counter("strata_record_cache_hits_total", &[], "Lookups that the record cache has answered.", |node, out| {
+        out.set(node.record_cache.hits);
+    }),
+    Metric::counter("strata_record_cache_misses_total", &[], "Other lookups in it; a read from the disk counts twice.", |node, out| {
+        out.set(node.record_cache.misses);
+    }),
+    Metric::gauge("strata_compaction_debt_bytes", &[], "Bytes that compactions have yet to rewrite, by estimate.", |node, out| {
+        out.set(node.compaction_debt_bytes);
+    }),
+    Metric::counter("strata_write_stalls_total", &[], "Times that a tablet has begun to keep writes waiting.", |node, out| {
+        out.set(node.write_stalls);
+    }),
+    Metric::gauge("strata_work_per_second", &[], "Work of all shards that this node leads, over a minute.", |node, out| {
+        out.set(node.sum(|shard| shard.load.map_or(0, |load| load.work.one_minute)));
+    }),
+    Metric::gauge("strata_shard_work_per_second", &["shard"], "Work of a shard that this node leads, over a minute.", |node, out| {
+        node.report
+            .shards
+            .iter()
+            .filter_map(|shard| Some((shard.shard, shard.load?)))
+            .for_each(|(shard, load)| out.add(&[&shard], load.work.one_minute));
+    }),
+    Metric::gauge("strata_cpu_busy_ratio", &[], "CPU time over a minute, as a share of the CPU limit or of all cores.", |node, out| {
+        node.report.load.iter().for_each(|load| out.add(&[], load.cpu_permille.one_minute as f64 / 1e3));
+    }),
+    Metric::gauge("strata_shard_loop_busy_ratio", &["loop"], "Share of a minute in which a shard loop was at work.", |node, out| {
+        let loops = node.report.load.iter().flat_map(|load| &load.loops_permille);
+        loops.enumerate().for_each(|(number, busy)| out.add(&[&number], busy.one_minute as f64 / 1e3));
     }),
     Metric::gauge(
         "strata_slowest_turn_microseconds",

@@ -47,21 +47,44 @@ fn physical_memory_bytes(root: &Path) -> Option<u64> {
 ///
 /// Version 1 writes "no limit" as a huge number, which is returned as it is.
 fn cgroup_limit_bytes(root: &Path) -> Option<u64> {
-    let groups = fs::read_to_string(root.join("proc/self/cgroup")).ok()?;
-    let mounts = fs::read_to_string(root.join("proc/self/mountinfo")).ok()?;
-    let files = mounts.lines().filter_map(|mount| limit_files(root, mount, &groups)).flatten();
+    // Above `memory.high` the kernel throttles the process instead of killing it, which is no better for a database.
+    const FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
+    let files = cgroup_folders(root, "memory").into_iter().flat_map(|group| FILES.map(|name| group.join(name)));
     files.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse().ok()).min()
 }
 
-/// The files that can hold a memory limit of this process below one line of `mountinfo`. `groups` is the text of `/proc/self/cgroup`.
-fn limit_files(root: &Path, mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
+/// How many CPUs this process may keep busy: its cores, or its CPU limit, which may be a fraction.
+pub fn cpus_allowed() -> f64 {
+    let cores = rustix::thread::sched_getaffinity(None).map_or(1, |cores| cores.count());
+    cgroup_cpus(Path::new("/")).map_or(cores.into(), |limit| limit.min(cores.into()))
+}
+
+/// Like [`cgroup_limit_bytes`], the lowest CPU limit.
+fn cgroup_cpus(root: &Path) -> Option<f64> {
+    let limit = |group: PathBuf| {
+        let read = |name: &str| fs::read_to_string(group.join(name)).ok();
+        // A quota and its period. For no limit, the quota is `max` in version 2, and -1 in version 1.
+        let text = read("cpu.max").or_else(|| Some(read("cpu.cfs_quota_us")? + &read("cpu.cfs_period_us")?))?;
+        let mut micros = text.split_whitespace().map(|word| word.parse::<u32>().ok().filter(|micros| *micros > 0));
+        Some(f64::from(micros.next()??) / f64::from(micros.next()??))
+    };
+    cgroup_folders(root, "cpu").into_iter().filter_map(limit).min_by(f64::total_cmp)
+}
+
+/// The folders of this process's control group and of its visible ancestors: those of version 2, and those of one controller of version 1.
+fn cgroup_folders(root: &Path, controller: &str) -> Vec<PathBuf> {
+    let [groups, mounts] = ["cgroup", "mountinfo"].map(|name| fs::read_to_string(root.join("proc/self").join(name)).unwrap_or_default());
+    mounts.lines().filter_map(|mount| folders_below(root, mount, &groups, controller)).flatten().collect()
+}
+
+/// Those below one line of `mountinfo`. `groups` is the text of `/proc/self/cgroup`.
+fn folders_below(root: &Path, mount: &str, groups: &str, controller: &str) -> Option<Vec<PathBuf>> {
     let (place, file_system) = mount.split_once(" - ")?;
     let [_, _, _, mounted_group, mount_point, ..] = place.split(' ').collect::<Vec<_>>()[..] else { return None };
     let has = |list: &str, controller: &str| list.split(',').any(|listed| listed == controller);
-    let (controller, names): (&str, &[&str]) = match file_system.split(' ').collect::<Vec<_>>()[..] {
-        // Above `memory.high` the kernel throttles the process instead of killing it, which is no better for a database.
-        ["cgroup2", ..] => ("", &["memory.max", "memory.high"]),
-        ["cgroup", _, options] if has(options, "memory") => ("memory", &["memory.limit_in_bytes"]),
+    let controller = match file_system.split(' ').collect::<Vec<_>>()[..] {
+        ["cgroup2", ..] => "",
+        ["cgroup", _, options] if has(options, controller) => controller,
         _ => return None,
     };
     let mut memberships = groups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
@@ -69,7 +92,7 @@ fn limit_files(root: &Path, mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
     // A container without a cgroup namespace sees the whole path of its group, and has only that group mounted.
     let below_mount = Path::new(group).strip_prefix(mounted_group).ok()?;
     let top = root.join(mount_point.trim_start_matches('/'));
-    Some(below_mount.ancestors().flat_map(|group| names.iter().map(|name| top.join(group).join(name)).collect::<Vec<_>>()).collect())
+    Some(below_mount.ancestors().map(|group| top.join(group)).collect())
 }
 
 /// The size of the file system of a folder, and what is free of it, in bytes. Blocks that only root may take count for neither, as `df` has it.
@@ -90,8 +113,12 @@ mod tests {
 
     const V2: &str = "30 25 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate";
 
-    /// The limit that is found in a file system with these files below `/sys/fs/cgroup`.
+    /// The memory limit that is found in a file system with these files below `/sys/fs/cgroup`.
     fn limit(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
+        cgroup_limit_bytes(file_system(groups, mounts, files).path())
+    }
+
+    fn file_system(groups: &str, mounts: &str, files: &[(&str, &str)]) -> tempfile::TempDir {
         let root = tempfile::tempdir().expect("a folder can be made");
         let own = [("proc/self/cgroup".to_owned(), groups), ("proc/self/mountinfo".to_owned(), mounts)];
         for (path, text) in files.iter().map(|(path, text)| (format!("sys/fs/cgroup/{path}"), *text)).chain(own) {
@@ -99,7 +126,17 @@ mod tests {
             fs::create_dir_all(path.parent().expect("it is below the root")).expect("a folder can be made");
             fs::write(path, format!("{text}\n")).expect("a file can be written");
         }
-        cgroup_limit_bytes(root.path())
+        root
+    }
+
+    #[test]
+    fn a_cpu_limit_may_be_a_fraction_in_both_versions() {
+        let cpus = |groups: &str, mounts: &str, files: &[(&str, &str)]| cgroup_cpus(file_system(groups, mounts, files).path());
+        assert_eq!(cpus("0::/pod/node", V2, &[("pod/cpu.max", "25000 100000"), ("pod/node/cpu.max", "400000 100000")]), Some(0.25));
+        assert_eq!(cpus("0::/", V2, &[("cpu.max", "max 100000")]), None);
+        let v1 = "40 36 0:36 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu,cpuacct";
+        let files = |quota| [("cpu/pod/cpu.cfs_quota_us", quota), ("cpu/pod/cpu.cfs_period_us", "100000")];
+        assert_eq!(["150000", "-1"].map(|quota| cpus("5:cpu,cpuacct:/pod", v1, &files(quota))), [Some(1.5), None]);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The threads of a node. Each machine of the host has one, one writes the log, some do the slow work of tablets and files, and many read
 //! what is not in memory.
 
+mod busy;
 mod effects;
 mod handle;
 mod inboxes;
@@ -108,6 +109,8 @@ pub fn start(settings: HostSettings, stores: Stores, around: Surroundings) -> Re
         clock,
         archived_log,
         record_cache: host.record_cache(),
+        write_stalls: host.write_stalls(),
+        load: Arc::default(),
         integrity: Arc::default(),
         memory,
         is_log_closed: Arc::default(),

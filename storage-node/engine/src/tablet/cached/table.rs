@@ -2,6 +2,7 @@
 //!
 //! Rows are copied in and out. A written value is a slice of a whole log entry, and a shared one would have a reference count for all cores to write.
 
+use crate::tablet::CacheUsage;
 use bytes::Bytes;
 use quick_cache::{
     Weighter,
@@ -31,6 +32,7 @@ const ROW_WEIGHT_MIN: usize = 176;
 /// The cached rows of all tablets of a node.
 pub struct RecordCache {
     partitions: Box<[Partition]>,
+    budget_bytes: u64,
     /// Clients choose keys, and must not be able to choose their hashes.
     seed: u64,
     spaces: AtomicU64,
@@ -39,8 +41,12 @@ pub struct RecordCache {
 /// Rows by their hashes. Of two rows with one hash, only one is cached.
 type Rows = Cache<u64, Row, RowBytes, BuildHasherDefault<Prehashed>>;
 
-#[repr(align(128))] // No two locks share a cache line.
-struct Partition(RwLock<Rows>);
+#[repr(C, align(128))] // No two locks share a cache line. The counters are beside their lock, which each lookup writes anyway.
+struct Partition {
+    hits: AtomicU64,
+    misses: AtomicU64,
+    rows: RwLock<Rows>,
+}
 
 /// The name of a row: a key within a space.
 #[derive(Clone, Copy)]
@@ -77,12 +83,24 @@ impl RecordCache {
         let count = budget_bytes.div_ceil(PARTITION_BYTES).max(1);
         let rows =
             || Cache::with(budget_bytes / count * ROWS_PERCENT / 100, RowBytes, BuildHasherDefault::default(), DefaultLifecycle::default());
-        RecordCache { partitions: (0..count).map(|_| Partition(RwLock::new(rows()))).collect(), seed, spaces: AtomicU64::new(0) }
+        let partition = |_| Partition { hits: AtomicU64::new(0), misses: AtomicU64::new(0), rows: RwLock::new(rows()) };
+        RecordCache { partitions: (0..count).map(partition).collect(), budget_bytes, seed, spaces: AtomicU64::new(0) }
+    }
+
+    /// The most memory that it takes.
+    pub fn budget_bytes(&self) -> u64 {
+        self.budget_bytes
+    }
+
+    /// Its use. A read from the disk misses twice, since it is tried in memory first.
+    pub fn usage(&self) -> CacheUsage {
+        let sum = |of: fn(&Partition) -> &AtomicU64| self.partitions.iter().map(|partition| of(partition).load(Relaxed)).sum();
+        CacheUsage { hits: sum(|partition| &partition.hits), misses: sum(|partition| &partition.misses), used_bytes: self.bytes() }
     }
 
     /// About the memory that it takes now.
     pub fn bytes(&self) -> u64 {
-        let weight = |partition: &Partition| partition.0.read().unwrap_or_else(PoisonError::into_inner).weight();
+        let weight = |partition: &Partition| partition.rows.read().unwrap_or_else(PoisonError::into_inner).weight();
         self.partitions.iter().map(weight).sum::<u64>() * 100 / ROWS_PERCENT
     }
 
@@ -97,15 +115,17 @@ impl RecordCache {
 
     /// The cached value, or `Some(None)` for a cached absence.
     pub(super) fn get(&self, key: RowKey<'_>) -> Option<Option<Bytes>> {
-        let rows = self.partition(key).read().unwrap_or_else(PoisonError::into_inner);
-        let row = rows.get(&key.hash).filter(|row| row.has_key(key))?;
-        Some(row.exists.then(|| Bytes::copy_from_slice(&row.key_and_value[key.key.len()..])))
+        let Partition { hits, misses, rows } = self.partition(key);
+        let rows = rows.read().unwrap_or_else(PoisonError::into_inner);
+        let row = rows.get(&key.hash).filter(|row| row.has_key(key));
+        if row.is_some() { hits } else { misses }.fetch_add(1, Relaxed);
+        row.map(|row| row.exists.then(|| Bytes::copy_from_slice(&row.key_and_value[key.key.len()..])))
     }
 
     /// Caches what a read has found, if `is_current` says so while no writer can update the row.
     pub(super) fn admit(&self, key: RowKey<'_>, value: Option<&[u8]>, is_current: impl FnOnce() -> bool) {
         let Some(row) = Row::new(key, value) else { return };
-        let mut rows = self.partition(key).write().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.partition(key).rows.write().unwrap_or_else(PoisonError::into_inner);
         if is_current() {
             rows.insert(key.hash, row);
         }
@@ -113,7 +133,7 @@ impl RecordCache {
 
     /// Follows a write, if its row is cached. A deleted row leaves the cache: few are ever read again.
     pub(super) fn update(&self, key: RowKey<'_>, value: Option<&[u8]>) {
-        let mut rows = self.partition(key).write().unwrap_or_else(PoisonError::into_inner);
+        let mut rows = self.partition(key).rows.write().unwrap_or_else(PoisonError::into_inner);
         let Some(mut row) = rows.peek_mut(&key.hash).filter(|row| row.has_key(key)) else { return };
         if let Some(value) = value.filter(|value| row.exists && key.key.len() + value.len() == row.key_and_value.len()) {
             return row.key_and_value[key.key.len()..].copy_from_slice(value);
@@ -126,9 +146,9 @@ impl RecordCache {
         }
     }
 
-    fn partition(&self, key: RowKey<'_>) -> &RwLock<Rows> {
+    fn partition(&self, key: RowKey<'_>) -> &Partition {
         // A partition's own table uses the lowest and the highest bits.
-        &self.partitions[(key.hash >> 24) as u32 as usize % self.partitions.len()].0
+        &self.partitions[(key.hash >> 24) as u32 as usize % self.partitions.len()]
     }
 }
 
@@ -168,7 +188,7 @@ mod tests {
                 cache.admit(cache.row_key(0, &key), None, || true);
                 cache.update(cache.row_key(0, &key), Some(&vec![0; value_bytes]));
             }
-            let rows = cache.partitions[0].0.read().expect("nobody panics");
+            let rows = cache.partitions[0].rows.read().expect("nobody panics");
             let allocated: usize = rows.iter().map(|(_, row)| row.key_and_value.len() * 5 / 4).sum();
             let used = (rows.memory_used().total() + allocated) as u64;
             assert!((PARTITION_BYTES / 4..=PARTITION_BYTES).contains(&used), "{used} bytes with values of {value_bytes}");
@@ -179,7 +199,7 @@ mod tests {
     fn no_writer_gets_between_the_check_of_a_row_and_its_admission() {
         let cache = RecordCache::new(PARTITION_BYTES, 1);
         let key = cache.row_key(0, b"key");
-        cache.admit(key, None, || cache.partition(key).try_write().is_err());
+        cache.admit(key, None, || cache.partition(key).rows.try_write().is_err());
         assert_eq!(cache.get(key), Some(None));
     }
 
@@ -191,5 +211,6 @@ mod tests {
             cache.update(other, Some(b"2"));
             assert_eq!((cache.get(first), cache.get(other)), (Some(Some("1".into())), None));
         }
+        assert_eq!((cache.usage().hits, cache.usage().misses), (2, 2));
     }
 }

@@ -4,9 +4,11 @@
 //! shard loop, so the tablet reports one instead.
 
 use super::{RocksSettings, RocksTablet, RocksTabletStore, TabletFamily, large_rows::ReadGate};
+use crate::tablet::CacheUsage;
 use rocksdb::{
     Cache, WriteBufferManager,
     properties::{BACKGROUND_ERRORS, NUM_IMMUTABLE_MEM_TABLE},
+    statistics::Ticker,
 };
 use std::sync::Arc;
 
@@ -60,6 +62,12 @@ impl RocksTabletStore {
         self.memory.memtables.set_buffer_size(bytes);
     }
 
+    /// The use of the block cache, by commands and by compactions.
+    pub fn block_cache_usage(&self) -> CacheUsage {
+        let [hits, misses] = [Ticker::BlockCacheHit, Ticker::BlockCacheMiss].map(|ticker| self.options.get_ticker_count(ticker));
+        CacheUsage { hits, misses, used_bytes: self.memory.cache.get_usage() as u64 }
+    }
+
     /// The memory of the block cache, the memtables and the open tablets.
     pub fn memory_bytes(&self) -> usize {
         self.memory.cache.get_usage() + self.memory.memtables.get_usage() + self.open_tablets.count() * TABLET_BYTES
@@ -88,6 +96,32 @@ mod tests {
     use strata_base::ShardId;
 
     const MIB: usize = 1 << 20;
+
+    #[test]
+    fn the_block_cache_counts_its_lookups_and_a_tablet_the_compactions_that_it_owes() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let settings = RocksSettings { block_cache_bytes: 16 << 20, write_buffer_bytes: 16 << 20, open_files: 512, direct_io: false };
+        let store = RocksTabletStore::new(folder.path(), settings).expect("a store");
+        let tablet = store.create(ShardId(1), 1).expect("a tablet");
+        let files = store.open_tablets.list()[0].upgrade().expect("it is open");
+        files.db.set_options_cf(files.family(TabletFamily::Meta), &[("disable_auto_compactions", "true")]).expect("it is an option");
+        assert_eq!(tablet.compaction_debt_bytes(), 0);
+        for _ in 0..8 {
+            tablet.write(vec![TabletChange::Put(TabletFamily::Meta, "key".into(), "value".into())]).expect("it takes a record");
+            tablet.flush().expect("it flushes");
+        }
+        assert!(tablet.compaction_debt_bytes() > 0);
+        store.resize_block_cache(0);
+        store.resize_block_cache(16 * MIB);
+        let misses_and_hits = || {
+            let before = store.block_cache_usage();
+            tablet.get(TabletFamily::Meta, b"key").expect("it is read");
+            let after = store.block_cache_usage();
+            (after.misses > before.misses, after.hits > before.hits)
+        };
+        assert!(misses_and_hits().0);
+        assert_eq!(misses_and_hits(), (false, true));
+    }
 
     #[test]
     fn a_writer_that_heeds_stalls_keeps_the_memtables_bounded_and_the_cache_can_shrink() {

@@ -4,7 +4,7 @@ use super::{RocksTabletStore, memory::SharedMemory};
 use crate::{EngineError, tablet::TabletFamily};
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, Cache, DBCompressionType, Env, LogLevel, Options, PrepopulateBlobCache,
-    file_checksum::FileChecksumGenFactory,
+    file_checksum::FileChecksumGenFactory, statistics::StatsLevel,
 };
 
 /// The last of RocksDB's seven levels. With dynamic level sizes it is the first to be filled.
@@ -187,6 +187,10 @@ pub(super) fn shared_options(settings: RocksSettings, memory: &SharedMemory) -> 
     options.set_keep_log_file_num(2);
     options.set_log_level(LogLevel::Warn);
     options.set_stats_dump_period_sec(0);
+    // All tablets share these counters, of which metrics show the block cache's. No tablet keeps their history.
+    options.enable_statistics();
+    options.set_statistics_level(StatsLevel::ExceptHistogramOrTimers);
+    options.set_stats_persist_period_sec(0);
     // For tablets that are opened briefly. The others get a share of `open_files`.
     options.set_max_open_files(512);
     // With a limit of open files, an opening reads only a few. Starting 16 threads for each family takes longer, and clients wait for that in a split.

@@ -76,6 +76,9 @@ impl Call {
                 Reply::Integer(replies.iter().map(|(_, reply)| if let Reply::Integer(number) = reply { *number } else { 0 }).sum())
             }
             Merge::Concatenate => Reply::Array(replies.into_iter().flat_map(|(_, reply)| items(reply)).collect()),
+            Merge::Hottest => {
+                crate::command::topkeys::merge(&self.arguments, replies.into_iter().flat_map(|(_, reply)| items(reply)).collect())
+            }
             Merge::InKeyOrder => {
                 let count = replies.iter().map(|(key_order, _)| key_order.len()).sum();
                 let mut whole = vec![Reply::Null; count];

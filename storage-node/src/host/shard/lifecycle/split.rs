@@ -162,6 +162,7 @@ pub(in crate::host::shard) fn on_applied<T>(replica: &mut Replica<T>, cx: &mut L
     replica.end_reads_of_old_slots(cx);
     replica.refuse_queued(cx, NotDone::Busy);
     replica.writes.restart_trim();
+    replica.restart_load(cx.env.now.monotonic_ms);
     replica.reopen_lease(cx);
     if let Pause::Proposed(since_ms) = std::mem::take(&mut replica.split.pause)
         && replica.unfinished_split(cx.node).is_some()

@@ -33,6 +33,7 @@ impl<T> Replica<T> {
         if self.raft.held.is_empty() && !self.is_stalled() {
             self.apply_now(cx, committed);
         } else {
+            cx.node.common.write_stalls.fetch_add(self.raft.held.is_empty().into(), std::sync::atomic::Ordering::Relaxed);
             self.raft.held_bytes += bytes_of(&committed);
             self.raft.held.push_back(committed);
         }

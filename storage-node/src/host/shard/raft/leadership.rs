@@ -57,6 +57,7 @@ impl<T> Replica<T> {
             } else {
                 cx.env.post.publish_state()
             }
+            self.restart_load(cx.env.now.monotonic_ms);
             self.reopen_lease(cx);
         }
         self.refuse_if_closed(cx);
@@ -72,7 +73,7 @@ impl<T> Replica<T> {
 
     fn lose_lead(&mut self, cx: &mut LoopContext<'_, T>) {
         self.close_lease(cx);
-        self.raft.transfer = None;
+        (self.raft.transfer, self.load) = (None, None);
         self.archive.lose_lead();
         self.split.lose_lead();
         cx.feed(Feed::Follow(self.shard));

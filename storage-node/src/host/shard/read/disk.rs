@@ -10,7 +10,7 @@ use crate::{
     bridge::{ViewReader, read_atomically},
     host::{
         Command, Effect, NotDone, Outcome,
-        command::{Meter, Metering, WritePool},
+        command::{LoadCounter, Meter, Metering, Thread, WritePool},
         node_state::Common,
         shard::{
             context::LoopContext,
@@ -58,6 +58,8 @@ pub struct Grant {
     /// The one moment that it may read, where later ones would show too much.
     pub(in crate::host::shard) moment: Option<KeptMoment>,
     pub(in crate::host::shard) uses: Option<Arc<Uses>>,
+    /// None on a follower.
+    pub(in crate::host::shard) load: Option<Arc<LoadCounter>>,
     /// Once this is set, the tablet may lack keys that the command was admitted for.
     pub(in crate::host::shard) was_split: Arc<AtomicBool>,
     /// None on a follower, and where the moment has the holds.
@@ -205,9 +207,11 @@ impl<T> DiskRead<T> {
             if command.room.is_spent() || deadline_ms <= clock() {
                 return DiskReadDone::Returned(unevaluated(self.command, hlc, deadline_ms));
             }
-            let (room, pool, holds) = (command.room.clone(), kept.write_pool.clone(), kept.holds.clone());
+            let (room, pool, holds, load) = (command.room.clone(), kept.write_pool.clone(), kept.holds.clone(), grant.load.clone());
             let found = read_moment(kept, command.call.clone(), move |reader, call| {
-                offload::evaluate(&InTime { reader, clock, deadline_ms, left: Cell::new(0) }, &room, (pool, &holds), call, (hlc, facts))
+                let reader = InTime { reader, clock, deadline_ms, left: Cell::new(0) };
+                let meter = Meter::new(&reader, &room, Metering::Write).counting(load.as_deref(), Thread::Other);
+                offload::evaluate(meter, (pool, &holds), call, (hlc, facts))
             });
             let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command: self.command, found };
             return DiskReadDone::Returned(DiskReadReturn::Evaluated(Box::new(evaluated)));
@@ -222,15 +226,16 @@ impl<T> DiskRead<T> {
     }
 
     fn read(&self, clock: impl Fn() -> u64 + Send + 'static) -> Result<Option<Reply>, ReadError> {
-        let DiskRead { grant: Grant { tablet, hlc, facts, moment, length, uses, stripes, .. }, deadline_ms, command, frames } = self;
+        let DiskRead { grant: Grant { tablet, hlc, facts, moment, length, uses, load, stripes, .. }, deadline_ms, command, frames } = self;
         let (hlc, facts, length, deadline_ms) = (*hlc, *facts, *length, *deadline_ms);
         let (room, metering) = (command.room.clone(), if moment.is_some() { Metering::LastChance } else { Metering::Read });
-        let (fetched, by) = (frames.clone(), uses.clone());
+        let (fetched, by, load) = (frames.clone(), uses.clone(), load.clone());
         let in_time = move |reader: &dyn Read, call: &Call, holds: HoldCheck<'_>| {
             let reader = InTime { reader, clock: &clock, deadline_ms, left: Cell::new(0) };
             let budget = ReadBudget::new(&reader, if length == Length::Unknown { limits::READER_RECORDS_MAX } else { usize::MAX });
             let with_frames = WithFrames { tablet: &budget, frames: &fetched };
-            let found = evaluate_read(Meter::new(&with_frames, &room, metering), call, (hlc, facts), by.as_ref(), holds);
+            let meter = Meter::new(&with_frames, &room, metering).counting(load.as_deref(), Thread::Other);
+            let found = evaluate_read(meter, call, (hlc, facts), by.as_ref(), holds);
             found.map_err(|error| match error {
                 _ if budget.lacked_records() => ReadError::Long,
                 ReadError::Frozen(first) => {
@@ -413,7 +418,7 @@ pub(crate) fn evaluate_read(
 ) -> Result<Option<Reply>, ReadError> {
     let mut empty = Overlay::default();
     Uses::tell(uses, hlc, &mut facts);
-    let view = View::with_facts(&meter, &mut empty, hlc, facts);
+    let view = meter.view(&mut empty, hlc, facts);
     let mut view = match holds {
         HoldCheck::None => view,
         HoldCheck::Stripes(is_clear) => view.with_clear_check(is_clear),
@@ -460,7 +465,7 @@ impl<T> Replica<T> {
         let facts =
             Facts { log_archived, script_steps_max: limits::SCRIPT_STEPS_AT_ONCE, script_clock: cx.env.settings.script_clock, ..facts };
         let budget = ReadBudget::new(in_memory, cx.env.settings.records_at_once);
-        let meter = Meter::new(&budget, &queued.command.room, Metering::Read);
+        let meter = Meter::new(&budget, &queued.command.room, Metering::Read).counting(self.load.as_deref(), Thread::ShardLoop);
         let stripes = self.writes.holds.stripes().clone();
         let found = evaluate_read(meter, &queued.command.call, (hlc, facts), self.uses.as_ref(), HoldCheck::Stripes(&stripes.begin_read()));
         match found {
@@ -485,6 +490,7 @@ impl<T> Replica<T> {
                     length,
                     moment: None,
                     uses,
+                    load: self.load.clone(),
                     was_split: self.reads.was_split(),
                     stripes: Some(stripes.clone()),
                 };
@@ -512,6 +518,7 @@ impl<T> Replica<T> {
             length,
             moment,
             uses,
+            load: self.load.clone(),
             was_split: self.reads.was_split(),
             stripes: None,
         };

@@ -25,7 +25,7 @@ use crate::{
     bridge::read_atomically,
     descriptor::Applied,
     host::{
-        command::{Meter, Metering, ReplyRoom, is_routed_to},
+        command::{LoadCounter, Meter, Metering, ReplyRoom, Thread, is_routed_to},
         mail::message::RouteChange,
         shard::{ShardTurn, context::LoopContext, replica::Replica, write::access_times::Uses},
     },
@@ -76,6 +76,8 @@ pub struct ReadLease {
     pub(super) is_held: AtomicBool,
     /// Where reads are noted of values that nobody had used for a while.
     uses: Option<Arc<Uses>>,
+    /// None for a follower.
+    load: Option<Arc<LoadCounter>>,
     was_split: Arc<AtomicBool>,
     /// None for a follower, whose reads ignore holds.
     stripes: Option<Arc<Stripes>>,
@@ -149,8 +151,9 @@ impl ReadLease {
                 // The moment that counts is this one, as for reads that the host grants: the disk may answer after the lease has ended.
                 let (tablet, generation, uses, was_split) =
                     (self.tablet.clone(), self.generation, self.uses.clone(), self.was_split.clone());
-                let stripes = self.stripes.clone();
-                return Leased::Disk(Box::new(Grant { tablet, generation, hlc, facts, length, moment: None, uses, was_split, stripes }));
+                let (stripes, load) = (self.stripes.clone(), self.load.clone());
+                let grant = Grant { tablet, generation, hlc, facts, length, moment: None, uses, load, was_split, stripes };
+                return Leased::Disk(Box::new(grant));
             }
             Ok(_) | Err(_) => return Leased::Host,
         };
@@ -202,7 +205,8 @@ impl ReadLease {
         let holds = is_clear.as_ref().map_or(HoldCheck::None, |is_clear| HoldCheck::Stripes(is_clear));
         read_atomically(&*self.tablet, Reach::Memory, |reader| {
             let budget = ReadBudget::new(reader, self.records_at_once);
-            let found = evaluate_read(Meter::new(&budget, room, Metering::Read), call, (hlc, facts), self.uses.as_ref(), holds);
+            let meter = Meter::new(&budget, room, Metering::Read).counting(self.load.as_deref(), Thread::Other);
+            let found = evaluate_read(meter, call, (hlc, facts), self.uses.as_ref(), holds);
             (found, budget.lacked_records())
         })
     }
@@ -250,6 +254,7 @@ impl<T> LoopContext<'_, T> {
             is_wanted: AtomicBool::new(false),
             is_held: AtomicBool::new(false),
             uses: replica.uses.clone(),
+            load: replica.load.clone(),
             was_split: replica.reads.was_split(),
             stripes: replica.group.is_leader().then(|| replica.writes.holds.stripes().clone()),
         }
@@ -422,6 +427,7 @@ mod tests {
             is_wanted: AtomicBool::new(false),
             is_held: AtomicBool::new(false),
             uses: None,
+            load: None,
             was_split: Arc::default(),
         }
     }

@@ -23,8 +23,11 @@ impl<T> ShardLoop<T> {
             let message = format!("the replica of shard {} stopped: {}", replica.shard, replica.stopped.as_ref()?);
             Some(Problem { class: ProblemClass::ReplicaStopped, message })
         });
-        let shards =
-            self.replicas.values().map(|replica| ShardReport { needs_source: source_need(replica, archive), ..report(replica, env, node) });
+        let shards = self.replicas.values().map(|replica| ShardReport {
+            needs_source: source_need(replica, archive),
+            shard_loop: u16::try_from(self.shared.number).ok(),
+            ..report(replica, env, node)
+        });
         let damaged = self.replicas.values().filter_map(|replica| {
             let own = replica.stopped.as_ref().or(replica.damage.reason()).map(String::as_str);
             Some(DamagedReplica { shard: replica.shard, reason: own.or(node.log_damage.as_deref())?.to_owned() })
@@ -106,5 +109,7 @@ fn report<T>(replica: &Replica<T>, env: &Env<T>, node: &NodeState) -> ShardRepor
         half_bytes: split::half_bytes(replica),
         split_work: split::work_left(replica, node),
         stream: replica.writes.stream.report(env),
+        shard_loop: None,
+        load: replica.load.as_ref().filter(|_| role == ShardRole::Leader).map(|load| load.report(env.now.monotonic_ms)),
     }
 }

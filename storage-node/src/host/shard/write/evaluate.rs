@@ -11,7 +11,7 @@ use super::{
 use crate::{
     host::{
         NotDone, Outcome,
-        command::{Meter, Metering, TimeSlice},
+        command::{Meter, Metering, Thread, TimeSlice},
         shard::{
             context::LoopContext,
             lifecycle::damage,
@@ -29,7 +29,7 @@ use strata_base::{
 };
 use strata_engine::tablet::Tablet;
 use strata_kv::{
-    Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply, View,
+    Effect, ErrorReply, Evaluation, Facts, Failure, ReadError, Reply,
     command::Run,
     connection::cross_shard::{self, StepKind},
     format::entry::Entry,
@@ -335,8 +335,9 @@ impl<T> Replica<T> {
         };
         let reader = self.writes.prefetches.reader(Purpose::Commands, tablet);
         let budget = ReadBudget::new(&reader, records_max);
-        let meter = Meter::new(&budget, &queued.command.room, if call.spec.is_write() { Metering::Write } else { Metering::Read });
-        let mut view = View::with_facts(&meter, &mut self.writes.overlay, hlc, facts).with_holds(self.writes.holds.table());
+        let metering = if call.spec.is_write() { Metering::Write } else { Metering::Read };
+        let meter = Meter::new(&budget, &queued.command.room, metering).counting(self.load.as_deref(), Thread::ShardLoop);
+        let mut view = meter.view(&mut self.writes.overlay, hlc, facts).with_holds(self.writes.holds.table());
         let reply = match meter.evaluate(call, &mut view) {
             Ok(reply) => reply,
             Err(Failure::Reply(error))

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     host::{
         Command, Effect, NotDone,
-        command::{Meter, Metering, ReplyRoom, WriteMemory, WritePool},
+        command::{Meter, WriteMemory, WritePool},
         shard::{
             ShardTurn,
             context::LoopContext,
@@ -35,7 +35,7 @@ use std::{cell::RefCell, collections::VecDeque, sync::Arc};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::Access;
 use strata_kv::{
-    Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply, View,
+    Evaluation, Facts, Failure, Overlay, ReadError, Reply,
     command::Call,
     view::{holds::Holds, staging::split},
 };
@@ -103,16 +103,15 @@ pub(crate) struct Found {
 
 /// Evaluates a write over one moment.
 pub(crate) fn evaluate(
-    reader: &dyn Read,
-    room: &ReplyRoom,
+    meter: Meter<'_>,
     (pool, holds): (Arc<WritePool>, &Holds),
     call: &Call,
     (hlc, facts): (Hlc, Facts),
 ) -> Result<Found, ReadError> {
     let mut empty = Overlay::default();
     let memory = RefCell::new(WriteMemory::new(pool, call.arguments.iter().map(|argument| argument.len()).sum()));
-    let meter = Meter::new(reader, room, Metering::Write).with_effects(&memory);
-    let mut view = View::with_facts(&meter, &mut empty, hlc, facts).with_holds(holds);
+    let meter = meter.with_effects(&memory);
+    let mut view = meter.view(&mut empty, hlc, facts).with_holds(holds);
     let reply = match meter.evaluate(call, &mut view) {
         Ok(reply) => reply,
         Err(Failure::Reply(error)) => Reply::Error(error),
@@ -190,6 +189,7 @@ impl<T> Replica<T> {
             length: Length::Short,
             moment,
             uses: None,
+            load: self.load.clone(),
             stripes: None,
             was_split: self.reads.was_split(),
         };

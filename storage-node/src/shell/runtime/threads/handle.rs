@@ -10,13 +10,17 @@ use crate::{
     shell::runtime::{clock::SystemClock, inbox::Kind, readers::Readers},
     shell::s3::history::ArchivedLog,
 };
-use arc_swap::{ArcSwap, Guard};
+use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use std::{
-    sync::{Arc, atomic::AtomicBool},
+    cmp::Reverse,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64},
+    },
     time::Duration,
 };
 use strata_base::StoreId;
-use strata_node_api::{Answer, Order, Report};
+use strata_node_api::{Answer, HotKey, NodeLoad, Order, Report};
 use tokio::sync::{oneshot, watch};
 
 /// Who led what at one moment. Its leases keep tablets open, so an idle connection holds none.
@@ -39,6 +43,10 @@ pub struct HostHandle {
     pub archived_log: Option<Arc<ArchivedLog>>,
     /// For its size.
     pub record_cache: Arc<strata_engine::tablet::RecordCache>,
+    /// The number of times that a tablet has begun to keep committed entries waiting.
+    pub write_stalls: Arc<AtomicU64>,
+    /// How busy the node is; none in its first seconds.
+    pub(super) load: Arc<ArcSwapOption<NodeLoad>>,
     /// What is known of damage on the disk.
     pub integrity: Arc<Findings>,
     /// The account of the node's memory.
@@ -114,7 +122,20 @@ impl HostHandle {
     pub async fn report(&self) -> Option<Report> {
         let mut report = ReportPart::join(self.look_at_all(Machine::report).await?);
         report.integrity.scrub = self.integrity.scrub().map(|status| status.report);
-        Some(report)
+        Some(Report { load: self.load(), ..report })
+    }
+
+    /// How busy the node is; none in its first seconds.
+    pub fn load(&self) -> Option<NodeLoad> {
+        self.load.load().as_deref().cloned()
+    }
+
+    /// The hottest keys of the shards that the node leads, the hottest first; `None` where a machine does not answer in time.
+    pub async fn hot_keys(&self) -> Option<Vec<HotKey>> {
+        let mut keys = self.look_at_all(Machine::hot_keys).await?.concat();
+        keys.sort_by_key(|key| Reverse(key.work));
+        keys.truncate(strata_kv::limits::HOT_KEYS_SHOWN_MAX);
+        Some(keys)
     }
 
     /// What is seen of each machine between two turns; `None` where one does not answer in time. Control is first: a shard that it calls closed

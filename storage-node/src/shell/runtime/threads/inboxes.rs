@@ -31,6 +31,8 @@ pub(super) enum Input {
 pub(super) struct Port {
     pub(super) inbox: Inbox<Input>,
     pub(super) slowest_turn: SlowestTurn,
+    /// The time of all its turns.
+    pub(super) busy_micros: std::sync::atomic::AtomicU64,
 }
 
 /// The way to every machine.
@@ -49,7 +51,7 @@ struct Tickets {
 
 impl Inboxes {
     pub(super) fn new(placement: Arc<Placement>) -> Inboxes {
-        let port = |id| (id, Port { inbox: Inbox::new(limits::EVENTS_MAX), slowest_turn: SlowestTurn::default() });
+        let port = |id| (id, Port { inbox: Inbox::new(limits::EVENTS_MAX), slowest_turn: SlowestTurn::default(), busy_micros: 0.into() });
         Inboxes { ports: placement.machines().map(port).collect(), placement: ArcSwap::new(placement), tickets: Mutex::default() }
     }
 

@@ -9,7 +9,11 @@ use crate::{
     host::{Effect, Event, Machine, Outcome, Wants},
     limits,
 };
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 use tokio::task::JoinSet;
 
 /// Maximum number of events of one turn, so that ticks are never late by much.
@@ -55,7 +59,9 @@ impl Runner {
             if let Err(reason) = self.turn(port, is_tick) {
                 break reason;
             }
-            port.slowest_turn.note(begun, clock.micros());
+            let ended = clock.micros();
+            port.slowest_turn.note(begun, ended);
+            port.busy_micros.fetch_add(ended - begun, Relaxed);
         };
         // The first reason counts, and a closed inbox makes others fail.
         self.performer.around.fatal.raise(reason);
