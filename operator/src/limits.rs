@@ -194,6 +194,44 @@ pub const SHARDS_RESERVED: usize = 128;
 /// The lowest `split.aboveSize` that counts, in bytes. Splits cannot be undone, so a forgotten unit must not make 512 shards of a small table.
 pub const SPLIT_ABOVE_BYTES_MIN: u64 = 64 << 20;
 
+/// The share of a shard loop's time above which one shard is too busy, in thousandths.
+pub const BUSY_LOOP_PERMILLE: u128 = 600;
+
+/// The share of its CPUs above which a node is busy, in thousandths.
+pub const BUSY_NODE_PERMILLE: u128 = 500;
+
+/// The share of its CPUs from which a node's idle loops are of no use, in thousandths.
+pub const SATURATED_NODE_PERMILLE: u128 = 900;
+
+/// Minimum work of a busy shard, in units per second: about 1,000 GETs. Below it, something else keeps the node busy, such as compaction.
+pub const BUSY_WORK_MIN: u128 = 5_000;
+
+/// By how much a shard must exceed a fair share of the work, and its loop or node another one, in percent. Even loads differ by less.
+pub const BUSY_MARGIN_PERCENT: u128 = 25;
+
+/// The warning about a busy shard ends below this part of the thresholds, in percent, so that a load near them does not turn it on and off.
+pub const STILL_BUSY_PERCENT: u128 = 85;
+
+/// Minimum age of that warning before it says something else of the same shard, in seconds.
+pub const BUSY_WARNING_SECONDS_MIN: i64 = 600;
+
+/// Minimum age of a leadership before its shard counts as busy, in milliseconds. Until then, its ten-minute average covers less time.
+pub const BUSY_LED_MILLIS_MIN: u64 = 600_000;
+
+/// Minimum age of all other leaderships, in milliseconds. Until then, the one-minute averages of the nodes still show the previous leaders.
+pub const FIGURES_SETTLED_MILLIS: u64 = 120_000;
+
+/// Minimum share of the work that each half gets in a split by load, in percent. Otherwise one hot slot would split its shard again and again.
+pub const HALF_WORK_PERCENT_MIN: u8 = 25;
+
+/// Splits by load end when a table has this many shards for each shard loop of the cluster.
+pub const LOAD_SPLIT_SHARDS_PER_LOOP: usize = 4;
+
+/// They also end when the cluster has this many shards. The others are left for growth, new tables and loads.
+pub const LOAD_SPLIT_SHARDS_MAX: usize = SHARDS_MAX / 2;
+
+const _: () = assert!((100 + BUSY_MARGIN_PERCENT) * STILL_BUSY_PERCENT > 100 * 100, "a shard with its fair share is not busy any more");
+
 /// For how long no node may have heard a store before it can be declared lost, in milliseconds. Its last uploads have ended by then.
 pub const LOST_SILENCE_MILLIS: u64 = 10_000;
 

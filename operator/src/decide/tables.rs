@@ -8,6 +8,7 @@
 //! a table is declared Dropped                     it closes
 //! a closing one is closed, and archived           drop it
 //! a serving one has too few or too large shards   split one                                     (split.rs)
+//! a serving one has a shard that is too busy      split it, or say why not                      (split/by_load.rs)
 //! ```
 //!
 //! Nodes refuse a version that does not follow theirs, so a pass that is repeated or late changes nothing.
@@ -21,6 +22,7 @@ mod tiering;
 mod transactions;
 
 pub(super) use load::question;
+pub use split::LOAD_SPREAD;
 
 use super::{begin, orders, status};
 use crate::{

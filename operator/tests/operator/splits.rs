@@ -1,5 +1,7 @@
 //! Which splits are ordered, and which are refused.
 
+mod by_load;
+
 use crate::{
     jobs::{serving, yaml},
     tables::pass,

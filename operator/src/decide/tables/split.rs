@@ -2,6 +2,11 @@
 //!
 //! One split rewrites files at a time. The copying of cold values may take hours, and holds back only the two halves.
 
+mod by_load;
+mod figures;
+
+pub use by_load::LOAD_SPREAD;
+
 use super::{Pass, shards_by_name};
 use crate::{
     decide::status,
@@ -41,6 +46,11 @@ impl Step {
     }
 }
 
+/// The number of shards of all tables together.
+fn total_shards(listed: &Catalog) -> usize {
+    listed.default_shards.len() + shards_by_name(listed).values().sum::<usize>()
+}
+
 impl Pass<'_> {
     /// Finishes splits, says how far the others are, and orders the next one.
     pub(super) fn go_on_splits(&mut self) {
@@ -58,8 +68,10 @@ impl Pass<'_> {
         let Some(default_shards) = self.default_shards() else { return };
         let listed = Catalog { default_shards, ..self.next.clone() };
         let named = tables::active(self.seen).filter_map(|spec| Some((listed.named(&spec.name, TableState::Serving)?.id, &spec.split)));
-        let policies = [(TableId::DEFAULT, &self.seen.cluster.spec.split)].into_iter().chain(named);
-        let wanted: Vec<Split> = policies.flat_map(|(table, policy)| self.wanted(&listed, table, policy.as_ref())).collect();
+        let policies: Vec<_> = [(TableId::DEFAULT, &self.seen.cluster.spec.split)].into_iter().chain(named).collect();
+        let mut wanted: Vec<Split> = policies.iter().flat_map(|(table, policy)| self.wanted(&listed, *table, policy.as_ref())).collect();
+        let by_load = policies.iter().filter(|(_, policy)| policy.as_ref().is_some_and(|policy| policy.by_load));
+        wanted.extend(self.wanted_by_load(&listed, &Vec::from_iter(by_load.map(|(table, _)| *table))));
         let Some(first) = wanted.first().filter(|_| !is_busy) else { return };
         if let Some(split) = wanted.iter().find(|split| self.obstacle(split).is_none()) {
             self.wait(format!("shard {} is about to split", split.parent));
@@ -121,11 +133,11 @@ impl Pass<'_> {
         SlotRange::cover_all(shards.iter().map(|shard| shard.slots)).then_some(shards)
     }
 
-    /// The splits that a table's policy asks for, the largest shard first. One that is impossible is a problem.
+    /// The splits that a table's policy asks for by size or number, the largest shard first. One that is impossible is a problem.
     fn wanted(&mut self, listed: &Catalog, table: TableId, policy: Option<&SplitPolicy>) -> Vec<Split> {
         let shards = listed.serving_shards(table);
         let missing = policy.and_then(|policy| usize::try_from(policy.min_shards?).ok()).unwrap_or(0).saturating_sub(shards.len());
-        let total = listed.default_shards.len() + shards_by_name(listed).values().sum::<usize>();
+        let total = total_shards(listed);
         let default_bytes = SPLIT_ABOVE_BYTES << (total.min(SHARDS_MAX) / SPLIT_DOUBLING_SHARDS);
         let bytes_max = policy.and_then(|policy| policy.above_size.as_ref()?.bytes()).unwrap_or(default_bytes).max(SPLIT_ABOVE_BYTES_MIN);
         let halves = |shard: &TableShard| self.leader(shard.shard).and_then(|(.., led)| led.half_bytes).unwrap_or_default();
