@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -11,9 +11,12 @@ use strata_e2e::{
         wait,
     },
     say::say,
+    workload::client::{Door, Endpoints, RedisClient},
 };
 
 const DEADLINE: Duration = Duration::from_secs(90);
+
+const HOT_KEY: &str = "the-hottest-key";
 
 /// Runs the plugin as users do: through kubectl, which finds it in PATH.
 pub async fn strata(line: &str) -> Result<String, Failure> {
@@ -34,6 +37,8 @@ pub async fn the_plugin_shows_a_cluster_and_backs_it_up(world: &mut World) -> Re
     for (line, pointer) in [
         ("status shown", "/status/featureLevel/current"),
         ("top shown --interval 1", "/2/commandsPerSecond"),
+        ("top shown --interval 1", "/2/workPerSecond"),
+        ("top shown --shards", "/0/workPerSecond"),
         ("shards shown", "/15/keys"),
         ("lag shown", "/15/archiveLagMillis"),
     ] {
@@ -44,6 +49,7 @@ pub async fn the_plugin_shows_a_cluster_and_backs_it_up(world: &mut World) -> Re
         .await?;
     }
     load.finish().await?;
+    top_names_a_hot_key(cluster.endpoints().await?).await?;
     for (line, pointer, expected) in [
         ("moves shown --wait", "/work", json!([])),
         ("backup shown --name by-plugin", "/status/shards", json!("16/16")),
@@ -65,6 +71,19 @@ pub async fn the_plugin_shows_a_cluster_and_backs_it_up(world: &mut World) -> Re
     world.remove(&cluster).await
 }
 
+/// Nodes sample one command in about 128, so the key is read until it shows.
+async fn top_names_a_hot_key(endpoints: Endpoints) -> Result<(), Failure> {
+    let mut client = RedisClient::new(Door::Plain, Arc::new(endpoints), 0);
+    wait::until(DEADLINE, "top --keys names the hot key first", async || {
+        for _ in 0..2_000 {
+            client.call(redis::cmd("GET").arg(HOT_KEY)).await;
+        }
+        let key = field("top shown --keys --namespace default", "/0/key").await.map_err(|failure| failure.to_string())?;
+        if key == HOT_KEY { Ok(()) } else { Err(key.to_string()) }
+    })
+    .await
+}
+
 async fn bundle_has_logs_and_no_secret(world: &World) -> Result<(), Failure> {
     world.kube.kubectl(&["annotate", "kvc", "shown", &format!("example.org/token={SECRET_KEY}")]).await?;
     let folder = world.folder.join("bundle");
@@ -73,5 +92,6 @@ async fn bundle_has_logs_and_no_secret(world: &World) -> Result<(), Failure> {
     let all: String = files.flatten().filter_map(|file| std::fs::read_to_string(file.path()).ok()).collect();
     let wanted = ["initialized new store", "strata_operator", "example.org/token", "strata_commands", "by-plugin", "fileBytes"];
     wanted.iter().try_for_each(|words| Failure::unless(all.contains(words), || format!("the bundle lacks {words:?}")))?;
+    Failure::unless(!all.contains(HOT_KEY), || "the bundle names a hot key".to_owned())?;
     Failure::unless(!all.contains(SECRET_KEY) && !all.contains("PRIVATE KEY"), || "the bundle holds a secret".to_owned())
 }

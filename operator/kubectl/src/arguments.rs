@@ -23,10 +23,16 @@ pub struct Arguments {
 pub enum Command {
     /// Show health, nodes, problems and what can be restored.
     Status(Target),
-    /// Show the load of each node.
+    /// Show the load of each node, of each shard, or of the hottest keys.
     Top {
         #[command(flatten)]
         target: Target,
+        /// Show the work of each shard, the busiest first.
+        #[arg(long)]
+        shards: bool,
+        /// Show the keys that take the most work. This runs a command in each pod.
+        #[arg(long, conflicts_with = "shards")]
+        keys: bool,
         /// Seconds between two samples.
         #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=3600))]
         interval: u64,

@@ -9,7 +9,7 @@ use crate::{
     promote,
     terminal::{Format, note, print},
     views::{
-        Nodes,
+        Nodes, View, busiest,
         recovery::Recovery,
         shards,
         status::{Moves, Status},
@@ -19,12 +19,20 @@ use crate::{
 use futures_util::{StreamExt, stream};
 use std::time::{Duration, Instant};
 use strata_crds::KVCluster;
-use strata_node_api::{REPLICAS_PATH, ReplicaSummary};
+use strata_node_api::{HotKey, REPLICAS_PATH, ReplicaSummary};
 
 pub async fn run(Arguments { command, kubectl, output }: Arguments) -> Result<()> {
     let text = match command {
         Command::Status(target) => output.render(&Status::of(kubectl.cluster(&target).await?)),
-        Command::Top { target, interval, watch } => return show_top(&kubectl, &target, Duration::from_secs(interval), watch, output).await,
+        Command::Top { target, shards, keys, interval, watch } => {
+            let interval = Duration::from_secs(interval);
+            let again = watch.then_some(interval);
+            return match (shards, keys) {
+                (true, _) => repeat(again, output, async || Ok(busiest::shards(&replicas(&kubectl, &target).await?))).await,
+                (_, true) => repeat(again, output, async || Ok(busiest::keys(hot_keys(&kubectl, &target).await?))).await,
+                _ => show_top(&kubectl, &target, interval, watch, output).await,
+            };
+        }
         Command::Shards(target) => output.render(&shards::shards(&replicas(&kubectl, &target).await?)),
         Command::Lag(target) => output.render(&shards::lags(&replicas(&kubectl, &target).await?)),
         Command::Moves { target, wait: false, .. } => output.render(&Moves::of(kubectl.cluster(&target).await?)),
@@ -45,6 +53,22 @@ async fn replicas(kubectl: &Kubectl, target: &Target) -> Result<Nodes<Vec<Replic
     ask_nodes(kubectl, &kubectl.cluster(target).await?, REPLICAS_PATH, from_json).await
 }
 
+/// The status port needs no certificate, and so never names a key. A program in the pod has the node's certificate.
+async fn hot_keys(kubectl: &Kubectl, target: &Target) -> Result<Nodes<Vec<HotKey>>> {
+    let ask = async |pod: &str| from_json(&kubectl.node_command(pod, "hot-keys").await?);
+    ask_pods(&kubectl.cluster(target).await?, "create pods/exec", ask).await
+}
+
+/// Prints a view once, or again after each pause.
+#[expect(clippy::disallowed_methods, reason = "the user has chosen the pause")]
+async fn repeat<V: View>(pause: Option<Duration>, output: Format, view: impl AsyncFn() -> Result<V>) -> Result<()> {
+    loop {
+        let is_read = print(&output.render(&view().await?))?;
+        let Some(pause) = pause.filter(|_| is_read) else { return Ok(()) };
+        tokio::time::sleep(pause).await;
+    }
+}
+
 #[expect(clippy::disallowed_methods, reason = "the one place that reads the clock: rates need the time between two samples")]
 async fn show_top(kubectl: &Kubectl, target: &Target, interval: Duration, watch: bool, output: Format) -> Result<()> {
     let start = Instant::now();
@@ -61,17 +85,21 @@ async fn show_top(kubectl: &Kubectl, target: &Target, interval: Duration, watch:
     }
 }
 
-/// Reads a page of every node. One that does not answer is a warning; if none does, that is an error.
+/// Reads a page of every node's status port.
 async fn ask_nodes<T>(kubectl: &Kubectl, cluster: &KVCluster, path: &str, read: impl Fn(&str) -> Result<T>) -> Result<Nodes<T>> {
+    ask_pods(cluster, "get pods/proxy", async |pod: &str| read(&kubectl.page(cluster, pod, path).await?)).await
+}
+
+/// Asks every node, which needs a right in Kubernetes. One that does not answer is a warning; if none does, that is an error.
+async fn ask_pods<T>(cluster: &KVCluster, right: &str, ask: impl AsyncFn(&str) -> Result<T>) -> Result<Nodes<T>> {
     let ask = async |pod: String| {
-        let answer = kubectl.page(cluster, &pod, path).await.and_then(|page| read(&page));
-        let answer = answer.inspect_err(|error| note(&format!("warning: {pod}: {error}")));
+        let answer = ask(&pod).await.inspect_err(|error| note(&format!("warning: {pod}: {error}")));
         (pod, answer.ok())
     };
     let pods = cluster.status.iter().flat_map(|status| &status.members).map(|member| member.pod.clone());
     let nodes: Nodes<T> = stream::iter(pods).map(ask).buffer_unordered(CALLS_MAX).collect().await;
     if nodes.values().all(Option::is_none) {
-        return Err(format!("no node of {} answers: check kubectl strata status, and your right to get pods/proxy", name(cluster)));
+        return Err(format!("no node of {} answers: check kubectl strata status, and your right to {right}", name(cluster)));
     }
     Ok(nodes)
 }

@@ -14,6 +14,10 @@ use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
 /// The port of a node that needs no certificate.
 const STATUS_PORT: u16 = 9121;
 
+/// The container of a node, and its program.
+const CONTAINER: &str = "strata-node";
+const PROGRAM: &str = "/usr/local/bin/strata-node";
+
 #[derive(Clone, clap::Args)]
 pub struct Kubectl {
     /// Namespace. Default: that of the context.
@@ -47,6 +51,15 @@ impl Kubectl {
         self.call(&["get", "--raw", &url], None, NODE_DEADLINE).await
     }
 
+    /// The output of a subcommand of `strata-node` in a node's pod.
+    pub async fn node_command(&self, pod: &str, subcommand: &str) -> Result<String> {
+        let arguments = ["exec", pod, "--container", CONTAINER, "--", PROGRAM, subcommand];
+        self.call(&arguments, None, NODE_DEADLINE).await.map_err(|error| {
+            let is_old = error.contains("unrecognized subcommand");
+            if is_old { format!("its version of strata-node has no {subcommand}: upgrade the cluster") } else { error }
+        })
+    }
+
     pub async fn clusters(&self) -> Result<Vec<KVCluster>> {
         #[derive(Deserialize)]
         struct List {
@@ -70,10 +83,18 @@ impl Kubectl {
         }
     }
 
-    async fn call(&self, arguments: &[&str], input: Option<&Value>, deadline: Duration) -> Result<String> {
+    /// Adds the user's flags. They go before a `--`, after which they would be those of a program in a pod.
+    fn with_flags(&self, arguments: &[&str]) -> Vec<String> {
         let flags = [("namespace", &self.namespace), ("context", &self.context), ("kubeconfig", &self.kubeconfig)];
+        let mut words: Vec<String> = arguments.iter().map(|word| (*word).to_owned()).collect();
+        let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+        words.splice(end..end, flags.iter().filter_map(|(flag, value)| Some(format!("--{flag}={}", value.as_ref()?))));
+        words
+    }
+
+    async fn call(&self, arguments: &[&str], input: Option<&Value>, deadline: Duration) -> Result<String> {
         let mut command = Command::new("kubectl");
-        command.args(arguments).args(flags.iter().filter_map(|(flag, value)| Some(format!("--{flag}={}", value.as_ref()?))));
+        command.args(self.with_flags(arguments));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn().map_err(|error| format!("cannot run kubectl: {error}; put it into PATH"))?;
         let exchange = async {
@@ -102,4 +123,14 @@ pub fn name(cluster: &KVCluster) -> &str {
 
 pub fn namespace(cluster: &KVCluster) -> &str {
     cluster.metadata.namespace.as_deref().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn flags_reach_kubectl_and_not_the_program_in_the_pod() {
+        let kubectl = super::Kubectl { namespace: Some("shop".to_owned()), context: Some("west".to_owned()), kubeconfig: None };
+        assert_eq!(kubectl.with_flags(&["get", "pods"]).join(" "), "get pods --namespace=shop --context=west");
+        assert_eq!(kubectl.with_flags(&["exec", "a", "--", "b"]).join(" "), "exec a --namespace=shop --context=west -- b");
+    }
 }

@@ -17,6 +17,9 @@ pub const CALLS_MAX: usize = 8;
 /// How often an object is read while it is waited for.
 pub const POLL: Duration = Duration::from_secs(1);
 
+/// Maximum number of keys that `top --keys` shows; cooler ones are left out. A node names as many, so none of the hottest is missed.
+pub const KEYS_SHOWN_MAX: usize = 100;
+
 /// Lines of one log in a bundle; older ones are left out.
 pub const LOG_LINES_MAX: usize = 50_000;
 

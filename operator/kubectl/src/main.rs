@@ -7,6 +7,7 @@
 //!
 //! - Every request is a call of `kubectl`, so logins and proxies work exactly as they do there.
 //! - It reads no Secret and gives no order to a node. It creates only KVBackups, and KVRestores of mode Plan.
+//! - Only `top --keys` runs a program in pods, and only it asks for the names of keys.
 //! - Results go to standard output; warnings and progress go to standard error.
 
 mod arguments;

@@ -1,5 +1,6 @@
 //! What commands print. Pure: a view is plain data, which is its JSON, and a function from that to text.
 
+pub mod busiest;
 pub mod jobs;
 pub mod promotion;
 pub mod recovery;
@@ -47,6 +48,11 @@ fn interval(torn: &strata_crds::TornInterval) -> String {
 /// What is unknown is a dash, never a zero.
 fn cell(value: Option<impl Display>) -> String {
     value.map(|value| value.to_string()).filter(|text| !text.is_empty()).unwrap_or_else(|| "-".to_owned())
+}
+
+/// A fraction as whole percent.
+fn percent(ratio: Option<f64>) -> String {
+    cell(ratio.map(|ratio| format!("{:.0}%", ratio * 100.0)))
 }
 
 fn size(bytes: impl TryInto<u64>) -> String {

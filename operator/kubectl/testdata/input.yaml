@@ -33,19 +33,29 @@ replicas:
     - {shard: 00000000000000c3, slots: {first: 0, last: 5460}, peer: 1, role: leader,
        <<: &replica {table: 0, term: 7, committed: 900, keys: 52000, fileBytes: 73400320, isStopped: false, progress: []},
        progress: [{peer: 2, matched: 899, inSnapshot: false, isActive: true}, {peer: 3, matched: 400, inSnapshot: false, isActive: false, behindMillis: 12500}],
-       archive: {archived: 880, recoveryLatestMillis: 1772366400000, lagMillis: 800, bytesAtRisk: 20480, gaps: []}}
-    - {<<: *replica, shard: 00000000000000a1, slots: {first: 5461, last: 10921}, peer: 1, role: leader, term: 6, committed: 850}
+       archive: {archived: 880, recoveryLatestMillis: 1772366400000, lagMillis: 800, bytesAtRisk: 20480, gaps: []},
+       load: {ledMillis: 7200000, work: {oneMinute: 20000, tenMinutes: 21000}, loopWork: {oneMinute: 9000, tenMinutes: 9500}, lowerHalfPercent: 51}}
+    - {<<: *replica, shard: 00000000000000a1, slots: {first: 5461, last: 10921}, peer: 1, role: leader, term: 6, committed: 850,
+       load: {ledMillis: 9000, work: {oneMinute: 99000, tenMinutes: 99000}, loopWork: {oneMinute: 0, tenMinutes: 0}, lowerHalfPercent: 50}}
     - {<<: *replica, shard: 00000000000000b2, slots: {first: 0, last: 16383}, peer: 1, role: follower, committed: 0, isStopped: true}
   orders-b-0:
     - {<<: *replica, shard: 00000000000000c3, slots: {first: 0, last: 5460}, peer: 2, role: follower}
     - {<<: *replica, shard: 00000000000000a1, slots: {first: 5461, last: 10921}, peer: 2, role: candidate}
     - {<<: *replica, shard: 00000000000000b2, slots: {first: 10922, last: 16383}, peer: 2, role: leader,
        progress: [{peer: 1, matched: 0, inSnapshot: false, isActive: false, behindMillis: 300}],
-       archive: {archived: 0, recoveryLatestMillis: 0, lagMillis: 0, bytesAtRisk: 0, gaps: []}}
+       archive: {archived: 0, recoveryLatestMillis: 0, lagMillis: 0, bytesAtRisk: 0, gaps: []},
+       load: {ledMillis: 95000, work: {oneMinute: 60000, tenMinutes: 48000}, loopWork: {oneMinute: 700, tenMinutes: 600}, lowerHalfPercent: 93,
+              hottestSlot: {slot: 12182, percent: 85}}}
   orders-c-0: null
 
 metricsBefore:
-  orders-a-0: "strata_commands 1000\nstrata_command_errors 4"
+  orders-a-0: |
+    strata_commands 1000
+    strata_command_errors 4
+    strata_record_cache_hits_total 1000
+    strata_record_cache_misses_total 5000
+    strata_block_cache_hits_total 70
+    strata_block_cache_misses_total 30
   orders-b-0: strata_commands 90000
 metrics:
   orders-a-0: |
@@ -57,8 +67,26 @@ metrics:
     strata_log_fsync_microseconds 1300
     strata_slowest_turn_microseconds 8200
     strata_disk_free_bytes 12884901888
+    strata_work_per_second 119000
+    strata_cpu_busy_ratio 0.62
+    strata_shard_loop_busy_ratio{loop="0"} 0.25
+    strata_shard_loop_busy_ratio{loop="1"} 1
+    strata_shard_loop_busy_ratio{loop="2"} 0.5
+    strata_record_cache_hits_total 10000
+    strata_record_cache_misses_total 6000
+    strata_block_cache_hits_total 70
+    strata_block_cache_misses_total 30
+    strata_compaction_debt_bytes 268435456
     strata_archive_failing{class="Timeout"} 1
   orders-b-0: "strata_commands 12\nstrata_client_connections 2"
+  orders-c-0: null
+
+hotKeys:
+  orders-a-0:
+    - {table: 0, shard: 00000000000000c3, slot: 866, key: "cart:{17} items", work: 4200, commands: 300}
+    - {table: 0, shard: 00000000000000c3, slot: 12, key: 'id:\x00\xff', work: 640, commands: 128}
+  orders-b-0:
+    - {table: 0, shard: 00000000000000b2, slot: 12182, key: foo, work: 51000, commands: 10200}
   orders-c-0: null
 
 backup:

@@ -7,7 +7,7 @@ use strata_base::{ShardId, SlotRange, TableId};
 use strata_node_api::{ReplicaSummary, ShardRole, SplitWork};
 
 /// A replica and its pod.
-type Placed<'a> = (&'a String, &'a ReplicaSummary);
+pub(super) type Placed<'a> = (&'a String, &'a ReplicaSummary);
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -40,7 +40,7 @@ pub struct Lag {
 }
 
 /// The replicas of each shard, the most advanced one first; shards in the order of tables and slots.
-fn by_shard(nodes: &Nodes<Vec<ReplicaSummary>>) -> Vec<Vec<Placed<'_>>> {
+pub(super) fn by_shard(nodes: &Nodes<Vec<ReplicaSummary>>) -> Vec<Vec<Placed<'_>>> {
     let mut all: Vec<Placed> = nodes.iter().flat_map(|(pod, held)| held.iter().flatten().map(move |replica| (pod, replica))).collect();
     all.sort_by_key(|(_, replica)| (replica.shard, Reverse(replica.committed)));
     let mut shards: Vec<_> = all.chunk_by(|one, other| one.1.shard == other.1.shard).map(<[_]>::to_vec).collect();
@@ -49,7 +49,7 @@ fn by_shard(nodes: &Nodes<Vec<ReplicaSummary>>) -> Vec<Vec<Placed<'_>>> {
 }
 
 /// A leader of an earlier term has been replaced, and does not know yet.
-fn leader<'a>(replicas: &[Placed<'a>]) -> Option<Placed<'a>> {
+pub(super) fn leader<'a>(replicas: &[Placed<'a>]) -> Option<Placed<'a>> {
     let term = replicas.iter().map(|(_, replica)| replica.term).max()?;
     replicas.iter().copied().find(|(_, replica)| replica.role == ShardRole::Leader && replica.term == term)
 }

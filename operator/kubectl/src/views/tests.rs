@@ -7,6 +7,7 @@ use super::{
 use crate::terminal::Format;
 use std::time::Duration;
 use strata_crds::{JobPhase, KVBackup, KVCluster, RestorePlan};
+use strata_node_api::HotKey;
 
 fn input<T: serde::de::DeserializeOwned>(key: &str) -> T {
     let mut all: serde_yaml_ng::Value = serde_yaml_ng::from_str(include_str!("../../testdata/input.yaml")).expect("it is YAML");
@@ -32,6 +33,8 @@ fn views_are_as_recorded() {
         check("recover", &super::recovery::Recovery::of(input("clusterWithoutQuorum"))),
         check("lag", &shards::lags(&input("replicas"))),
         check("top", &top::loads(&samples("metricsBefore", 1), &samples("metrics", 3))),
+        check("top-shards", &busiest::shards(&input("replicas"))),
+        check("top-keys", &busiest::keys(input("hotKeys"))),
         check("backup", &input::<KVBackup>("backup")),
         check("plan", &input::<RestorePlan>("plan")),
     ]);
@@ -63,4 +66,23 @@ fn a_plan_and_a_restored_cluster_say_what_may_be_torn() {
     for text in [RestorePlan { torn, ..input("plan") }.text(), status::Status::of(cluster).text()] {
         assert!(text.contains("those from 1970-01-01T00:00:01Z to 1970-01-01T00:00:09Z"), "{text}");
     }
+}
+
+#[test]
+fn only_the_hottest_keys_of_all_nodes_are_shown() {
+    let hot = input::<Nodes<Vec<HotKey>>>("hotKeys").into_values().flatten().flatten().next().expect("it has a key");
+    let node =
+        |first: u64| (first.to_string(), Some((0..100).rev().map(|rank| HotKey { work: first + 2 * rank, ..hot.clone() }).collect()));
+    let shown = serde_json::json!(busiest::keys(Nodes::from([node(0), node(1)])));
+    let work: Vec<_> = shown.as_array().into_iter().flatten().filter_map(|key| key["workPerSecond"].as_u64()).collect();
+    assert_eq!(work, Vec::from_iter((100..200).rev()));
+}
+
+#[test]
+fn the_status_warns_of_a_hot_slot() {
+    let mut cluster = input::<KVCluster>("cluster");
+    let condition = &mut cluster.status.get_or_insert_default().conditions[0];
+    (condition.type_, condition.message) = ("LoadSpread".to_owned(), "slot 7 takes the most".to_owned());
+    let text = status::Status::of(cluster).text();
+    assert!(text.lines().any(|line| line.starts_with("Warning:") && line.ends_with("slot 7 takes the most")), "{text}");
 }
