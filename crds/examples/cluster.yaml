@@ -14,6 +14,9 @@ spec:
   shards: 16
   # Transactions, scripts and commands may combine any keys, as on a single Redis.
   transactions: Table
+  # Leaders move away from a busy node.
+  balance:
+    load: true
   storage:
     size: 20Gi
   # Each node sizes its caches from the memory limit.

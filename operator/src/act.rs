@@ -33,8 +33,9 @@ use kube::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::fmt::Debug;
+use strata_base::ShardId;
 use strata_crds::{ErrorClass, KVBackup, KVCluster, KVClusterStatus, Size};
-use strata_node_api::Answer;
+use strata_node_api::{Answer, OrderKind};
 
 /// Does all acts in their order. What the API server rejects keeps nothing else from being done. Persisting that fails ends the pass at once, since the
 /// status says what was persisted. An order that is refused or lost fails nothing: orders of one plan do not depend on each other, and the next plan is
@@ -58,6 +59,9 @@ pub async fn act(context: &Context, seen: &Seen, acts: &[Act]) -> Result<Outcome
                 let deadline = Timestamp::now() + NODE_DEADLINE;
                 let given = give(seen, pod, order, reason).await;
                 hanging.extend((Timestamp::now() >= deadline).then_some(pod));
+                if let (Ok(()), OrderKind::TransferLeader { shard, .. }) = (&given, &order.order) {
+                    outcome.transferred.push(*shard);
+                }
                 given.unwrap_or_else(|error| tracing::warn!(%error, reason, "order failed"));
             }
             Act::Restart { pod } => outcome.note(&format!("Pod {pod}"), restart(context, seen, pod).await),
@@ -73,6 +77,8 @@ pub struct Outcome {
     pub rejected: Vec<String>,
     /// The first failure of another kind.
     pub failed: Option<Error>,
+    /// The shards whose leaders accepted the order to hand over.
+    pub transferred: Vec<ShardId>,
 }
 
 impl Outcome {

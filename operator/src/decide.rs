@@ -63,6 +63,7 @@ pub use sizes::LIMITS_FIT;
 pub use spread::REPLICAS_SPREAD;
 pub use status::reject;
 pub use strata_founding::gaps;
+pub use tables::LOAD_SPREAD;
 
 use crate::{
     decision::{Act, Decision},
@@ -83,7 +84,7 @@ use strata_base::{
 use strata_crds::{ClusterPhase, ErrorClass, KVClusterStatus};
 use strata_node_api::ArchiveReport;
 use strata_planner::{
-    View, check, plan,
+    Policy, View, check, plan,
     rollout::{self, Rollout, Unmet},
 };
 
@@ -106,7 +107,7 @@ pub fn decide(seen: &Observation) -> Decision {
     let held = access::hold_back(seen, &mut acts);
     conflicts::hold_back(seen, &mut acts);
     let status = KVClusterStatus { adding_archive: add_archive::phase(seen), ..status::begin(seen) };
-    let mut decision = Decision { acts, status, look_again: SOON };
+    let mut decision = Decision { acts, status, look_again: SOON, load_moves: Default::default() };
     decision.status.waiting.extend(waiting.into_iter().chain(held));
     versions::tell(seen, &mut decision.status);
     source::tell_store(seen, &mut decision.status);
@@ -209,7 +210,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) -> 
         decision.acts.extend(retention::go_on(seen, life, epoch));
     }
     decision.status.cleanup = retention::cleanup_status(seen, state);
-    let policy = view::policy(&seen.cluster);
+    let policy = Policy { load: seen.load_policy, ..view::policy(&seen.cluster) };
     let is_created = seen.cluster.status.as_ref().is_some_and(|status| status.phase == ClusterPhase::Running);
     let lacks_roles = !is_created && parts.as_ref().is_some_and(|parts| roles::are_unknown(seen, &parts.document));
     let view = View { awaits_restore: !is_restored || lacks_roles, is_created, ..view::view(seen, life, epoch, planned) };
@@ -225,6 +226,7 @@ fn go_on(seen: &Observation, state: &OperatorState, decision: &mut Decision) -> 
     }
     let is_safe = repair::are_all_shards_safe(seen, life, &view);
     decision.acts.extend(orders::of_plan(seen, life, &plan, parts.as_ref().map(|parts| &parts.document)));
+    decision.load_moves = work::load_moves(seen, &plan);
     decision.acts.extend(scale::release(seen, life, is_safe));
     scale::tell(seen, &mut decision.status);
     integrity::tell(seen, life, &mut decision.status);

@@ -2,7 +2,8 @@
 
 use crate::state::OperatorState;
 use kube::core::DynamicObject;
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
+use strata_base::ShardId;
 use strata_crds::{KVClusterStatus, Size};
 use strata_node_api::Order;
 
@@ -15,6 +16,8 @@ pub struct Decision {
     pub status: KVClusterStatus,
     /// When to look again if nothing changes before.
     pub look_again: Duration,
+    /// The message of an event for each shard whose leader the acts move by load. The status has none of these figures, which always change.
+    pub load_moves: BTreeMap<ShardId, String>,
 }
 
 /// One thing to do.

@@ -14,6 +14,7 @@ use strata_crds::{ClusterPhase, ErrorClass, KVBackup, KVCluster, KVLoad, KVObjec
 use strata_node_api::{NodeState, Report};
 
 pub use crate::certificates::{AuthorityFact, NodeCertificateFact, SecretsFact};
+pub use strata_planner::LoadPolicy;
 
 /// What the operator was installed with.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub struct Observation {
     pub lease_transitions: u64,
     /// What the operator was installed with.
     pub defaults: Defaults,
+    /// The bounds of moves by load. Only the simulation has others than the defaults, since its runs last about a minute.
+    pub load_policy: LoadPolicy,
     /// The fingerprints of the objects that exist, by kind and name.
     pub applied: BTreeMap<(String, String), String>,
     /// Objects that have a name which the cluster needs, and belong to somebody else: kind and name.
@@ -257,6 +260,7 @@ impl Observation {
             identity: String::new(),
             lease_transitions: 0,
             defaults: Defaults { node_image: String::new(), operator_namespace: None },
+            load_policy: LoadPolicy::default(),
             applied: BTreeMap::new(),
             foreign: BTreeSet::new(),
             has_prepared_account: false,

@@ -16,7 +16,7 @@ use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, StoreId, TableId};
 use strata_crds::{BootstrapPolicy, KVCluster};
 use strata_node_api::{MemberRole, NodeState as ReportedState, ProblemClass, Report, ShardReport, ShardRole};
 use strata_planner::{
-    Location, MemberView, NodeState, NodeView, PlannedShard, Policy, ShardView, View,
+    Averages, Location, MemberView, NodeLoad, NodeState, NodeView, PlannedShard, Policy, ShardLoad, ShardView, View,
     bootstrap::{self, BootstrapView, BucketFact, ReplicaFact, StoreFact},
 };
 
@@ -29,6 +29,7 @@ pub fn policy(cluster: &KVCluster) -> Policy {
         replication_factor: cluster.spec.replication_factor.clamp(1, 9) as u8,
         leader_tolerance: cluster.spec.balance.leaders.tolerance.max(1) as u32,
         repair_after_millis: cluster.spec.repair.after.millis().unwrap_or(0).max(REPAIR_AFTER_MILLIS_MIN),
+        moves_by_load: cluster.spec.balance.load,
         ..Policy::default()
     }
 }
@@ -52,7 +53,18 @@ pub fn view(seen: &Observation, life: &Life, epoch: Epoch, mut planned: Vec<Plan
     // A restart may be the cure for the others: it brings a corrected identity, or a higher bound.
     let is_archive_within_bound = !seen.reports.iter().any(|(pod, report)| is_full(report) && !seen.is_outdated(pod));
     let allows_evictions = !seen.has_applied(&resources::disruption_budget(&seen.cluster, 0));
-    View { epoch, nodes, shards, planned, awaits_restore: false, is_created: false, allows_evictions, is_archive_within_bound }
+    let is_rolling_out = seen.pods.values().any(|pod| pod.is_outdated);
+    View {
+        epoch,
+        nodes,
+        shards,
+        planned,
+        awaits_restore: false,
+        is_created: false,
+        allows_evictions,
+        is_archive_within_bound,
+        is_rolling_out,
+    }
 }
 
 fn is_ours(report: &Report, life: &Life) -> bool {
@@ -92,7 +104,18 @@ fn reporting(seen: &Observation, report: &Report, place: &Place) -> NodeView {
         // Where all nodes have just started, as in a new cluster, clients reach none better than another.
         awaits_dns: is_within_dns_delay(seen, report) && !seen.reports.values().all(|other| is_within_dns_delay(seen, other)),
         replicas: report.shards.iter().map(|shard| shard.shard).collect(),
+        load: report.load.as_ref().map(|load| NodeLoad {
+            uptime_millis: report.uptime_millis,
+            cpu_permille: averages(load.cpu_permille),
+            loops_permille: load.loops_permille.iter().copied().map(averages).collect(),
+        }),
     }
+}
+
+/// The planner's figures have 32 bits, so that none of its sums overflows.
+fn averages(reported: strata_node_api::Averages) -> Averages {
+    let bounded = |figure: u64| u32::try_from(figure).unwrap_or(u32::MAX);
+    Averages { one_minute: bounded(reported.one_minute), ten_minutes: bounded(reported.ten_minutes) }
 }
 
 /// Whether a pod may have a store that nobody reports: one that never started has no volume, and so has none.
@@ -122,6 +145,7 @@ fn unreported(seen: &Observation, life: &Life, store: StoreId) -> NodeView {
         is_clock_off: false,
         awaits_dns: false,
         replicas: BTreeSet::new(),
+        load: None,
     }
 }
 
@@ -197,6 +221,7 @@ fn shard(seen: &Observation, replicas: &[&ShardReport], replication_factor: Opti
             is_active: is_teller || progress.is_some_and(|progress| progress.is_active),
             is_stopped: own.is_some_and(|own| own.stopped.is_some()),
             is_damaged: seen.reports.values().any(|report| report.store == member.store && is_damaged(report, told.shard)),
+            shard_loop: own.and_then(|own| own.shard_loop),
         }
     };
     Some(ShardView {
@@ -209,6 +234,11 @@ fn shard(seen: &Observation, replicas: &[&ShardReport], replication_factor: Opti
         committed: told.committed,
         file_bytes: told.file_bytes,
         replication_factor,
+        load: leader.and_then(|leader| leader.load).map(|load| ShardLoad {
+            led_millis: load.led_millis,
+            work: averages(load.work),
+            loop_work: averages(load.loop_work),
+        }),
     })
 }
 

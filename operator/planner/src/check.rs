@@ -4,6 +4,7 @@
 //! breaks a rule. The helpers here look alike to those of the pickers because they read the same facts; they are written again on purpose.
 
 mod disks;
+mod load;
 
 use crate::{
     policy::Policy,
@@ -52,12 +53,24 @@ pub enum Rule {
     AddresseeLeads,
     /// The leader of a shard makes way only where it has a successor: a learner that has caught up, or one voter too many.
     MakesWayForLearner,
-    /// Transfers bring no node out of its bounds, nor further out.
+    /// Transfers for the sake of numbers bring no node out of its bounds, nor further out.
     TransfersBalance,
-    /// Nobody is moved while every node is within its bounds.
+    /// Nobody is moved for the sake of numbers while every node is within its bounds.
     TransfersNeeded,
     /// No more transfers than the policy allows.
     TransfersBounded,
+    /// Leaders move by load only where the policy asks for it, and not during a rollout.
+    LoadIsAskedFor,
+    /// Both nodes of a move by load report their load, and all their shards have had their leaders for long enough to know theirs.
+    LoadIsKnown,
+    /// Only a node or loop gives by load that is busy, and leads a quarter more work than its possible receivers on average.
+    LoadMoveNeeded,
+    /// After the moves by load, the giver and each receiver lead at least 5% less work than the giver did.
+    LoadMoveLowers,
+    /// Where load counts, a shard keeps a new leader for a while. Only a node that has started since may take it, for the sake of numbers.
+    ShardsRest,
+    /// Where load counts, a transfer for the sake of numbers lifts no busy receiver more than 10% above the giver, unless it has just started.
+    CountsSpareLoad,
     /// No change of members while one is under way.
     NeverDuringJoint,
     /// A change of members names the descriptor's epoch of the view.
@@ -160,6 +173,7 @@ pub fn check(view: &View, policy: &Policy, plan: &Plan) -> Vec<Violation> {
     check_bounds(view, policy, plan, &mut verdict);
     check_balance(view, policy, plan, &mut verdict);
     disks::check_disks(view, policy, plan, &mut verdict);
+    load::check_load(view, policy, plan, &mut verdict);
     verdict.0
 }
 
@@ -361,10 +375,14 @@ fn check_bounds(view: &View, policy: &Policy, plan: &Plan, verdict: &mut Verdict
     let learning = view.shards.iter().filter(|shard| disks::has_learner_with_space(view, shard)).count();
     let added = count(|action| matches!(action, Action::AddLearner { .. } | Action::ReplaceInPlace { .. }));
     verdict.hold(Rule::MovesBounded, added == 0 || learning + added <= 3 * policy.moves_max, &format!("{added} learners to add"));
-    let is_balance = |step: &&Step| matches!(step.action, Action::Transfer { .. }) && step.reason != Reason::LeaderLeaves;
-    let transfers = plan.steps.iter().filter(is_balance).count();
+    let transfers = plan.steps.iter().filter(|step| is_for_count(step)).count();
     let bound = policy.transfers_max.max(view.nodes.len().saturating_sub(1));
     verdict.hold(Rule::TransfersBounded, transfers <= bound, &format!("{transfers} transfers"));
+}
+
+/// Whether a leader moves for the sake of numbers.
+fn is_for_count(step: &Step) -> bool {
+    matches!(step.action, Action::Transfer { .. }) && !matches!(step.reason, Reason::LeaderLeaves | Reason::Busy(_))
 }
 
 /// Leaders of each node before and after the plan, against `leaders · voters ≤ …` in fractions, not in the units of the picker.
@@ -385,7 +403,7 @@ fn check_balance(view: &View, policy: &Policy, plan: &Plan, verdict: &mut Verdic
     }
     let mut after = before.clone();
     let mut transfers = 0;
-    for step in plan.steps.iter().filter(|step| step.reason != Reason::LeaderLeaves) {
+    for step in plan.steps.iter().filter(|step| is_for_count(step)) {
         if let Action::Transfer { from, to_store, .. } = &step.action {
             *after.entry(*from).or_default() -= 1;
             *after.entry(*to_store).or_default() += 1;

@@ -9,17 +9,24 @@
 //! two share no shard. No chain pushes a third node out of its bounds, so what is mended stays mended and nothing flaps. An assignment
 //! with every node between its share rounded down and up always exists (flows with whole bounds have whole solutions: Ford and Fulkerson,
 //! 1956), so chains are found until it is reached, as long as followers keep up.
+//!
+//! Where leaders also move by load, chains use only the transfers that the [`Ledger`] allows, and the lightest shards first. Numbers that stay
+//! uneven for that reason are as they should be, so the plan does not wait for them.
 
 use crate::{
+    ledger::{Kind, Ledger},
     policy::Policy,
     step::{Action, Plan, Reason, Waiting},
-    view::View,
+    view::{MemberView, ShardView, View},
 };
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet, VecDeque},
 };
-use strata_base::{PeerId, ShardId, StoreId};
+use strata_base::{
+    StoreId,
+    planted::{Mistake, planted},
+};
 
 /// One shard, in the units that shares are summed in: it divides by every replication factor up to ten.
 const WHOLE: u64 = 2_520;
@@ -43,12 +50,12 @@ impl Account {
 
 /// A transfer that could be made.
 #[derive(Clone, Copy, Debug)]
-struct Edge {
-    shard: ShardId,
+struct Edge<'a> {
+    shard: &'a ShardView,
     from: StoreId,
-    to: StoreId,
-    to_peer: PeerId,
-    lag_entries: u64,
+    to: &'a MemberView,
+    /// Whether load allows it.
+    is_allowed: bool,
 }
 
 /// The books: who leads what, as of the transfers decided so far.
@@ -56,7 +63,10 @@ struct Books<'a> {
     view: &'a View,
     policy: &'a Policy,
     accounts: BTreeMap<StoreId, Account>,
-    edges: Vec<Edge>,
+    /// By the node that leads, the best first.
+    edges: BTreeMap<StoreId, Vec<Edge<'a>>>,
+    /// None where load does not count.
+    ledger: Option<Ledger<'a>>,
     tolerance: i64,
 }
 
@@ -67,10 +77,10 @@ pub(crate) fn leaders(view: &View, policy: &Policy) -> Plan {
     let mut stuck = BTreeSet::new();
     while let Some((store, account)) = books.worst(&stuck) {
         let too_many = account.excess() > 0;
-        let Some(chain) = books.chain(store, too_many) else {
+        let Some(chain) = books.chain(store, too_many, |edge| edge.is_allowed) else {
             stuck.insert(store);
             // After a step, a chain may lack only what this plan has already moved: the next plan will see.
-            if plan.steps.is_empty() {
+            if plan.steps.is_empty() && books.chain(store, too_many, |_| true).is_none() {
                 plan.waiting.push(Waiting::NoFollowerToLead { store });
             }
             continue;
@@ -85,20 +95,21 @@ pub(crate) fn leaders(view: &View, policy: &Policy) -> Plan {
                 true => Reason::LeadsTooMuch { store, leaders, expected },
                 false => Reason::LeadsTooLittle { store, leaders, expected },
             };
-            let action = Action::Transfer { shard: edge.shard, from: edge.from, to: edge.to_peer, to_store: edge.to };
+            let action = Action::Transfer { shard: edge.shard.shard, from: edge.from, to: edge.to.peer, to_store: edge.to.store };
             plan.step(view, action, reason);
             books.transfer(edge);
         }
+        books.ask_ledger();
     }
     plan
 }
 
-impl Books<'_> {
-    fn open<'a>(view: &'a View, policy: &'a Policy) -> Books<'a> {
+impl<'a> Books<'a> {
+    fn open(view: &'a View, policy: &'a Policy) -> Books<'a> {
         let may_lead = |store: StoreId| view.may_lead(store, policy);
         let able = view.nodes.keys().filter(|store| may_lead(**store));
         let mut accounts: BTreeMap<StoreId, Account> = able.map(|store| (*store, Account::default())).collect();
-        let mut edges = Vec::new();
+        let mut edges: BTreeMap<StoreId, Vec<Edge>> = BTreeMap::new();
         for shard in &view.shards {
             let could: Vec<_> = shard.voters().filter(|member| may_lead(member.store)).collect();
             let Some(leader) = shard.leading().filter(|leader| may_lead(leader.store)) else { continue };
@@ -107,21 +118,27 @@ impl Books<'_> {
                 account.share += WHOLE / could.len() as u64;
                 account.leaders += u64::from(member.peer == leader.peer);
             }
-            // A copy would begin again from another leader.
-            if shard.is_joint || shard.members.iter().any(|member| !member.is_voter) {
+            if !shard.may_change_leader() {
                 continue;
             }
-            let follows = could.iter().filter(|member| member.peer != leader.peer && shard.is_caught_up(member, policy));
-            edges.extend(follows.map(|member| Edge {
-                shard: shard.shard,
-                from: leader.store,
-                to: member.store,
-                to_peer: member.peer,
-                lag_entries: shard.lag_entries(member).unwrap_or(u64::MAX),
-            }));
+            let follows = could.into_iter().filter(|member| member.peer != leader.peer && shard.is_caught_up(member, policy));
+            edges.entry(leader.store).or_default().extend(follows.map(|to| Edge { shard, from: leader.store, to, is_allowed: true }));
         }
-        edges.sort_by_key(|edge| edge.lag_entries);
-        Books { view, policy, accounts, edges, tolerance: i64::from(policy.leader_tolerance.max(1)) }
+        let ledger = Ledger::open(view, policy).filter(|_| !planted(Mistake::CountsUndoLoad));
+        let work =
+            |edge: &Edge| ledger.as_ref().and_then(|ledger| ledger.shift(Kind::Node, edge.shard, edge.to)).map_or(0, |shift| shift.work[1]);
+        for led in edges.values_mut() {
+            led.sort_by_cached_key(|edge| (work(edge), edge.shard.lag_entries(edge.to).unwrap_or(u64::MAX)));
+        }
+        let mut books = Books { view, policy, accounts, edges, ledger, tolerance: i64::from(policy.leader_tolerance.max(1)) };
+        books.ask_ledger();
+        books
+    }
+
+    /// Notes which transfers the load allows now.
+    fn ask_ledger(&mut self) {
+        let Some(ledger) = &self.ledger else { return };
+        self.edges.values_mut().flatten().for_each(|edge| edge.is_allowed = ledger.allows_for_count(edge.shard, edge.to));
     }
 
     /// The node that is furthest out of its bounds, too many before too few.
@@ -132,28 +149,28 @@ impl Books<'_> {
     }
 
     /// The shortest chain of transfers that takes one leader from `store`, or gives one to it, and leaves everybody else within bounds.
-    fn chain(&self, store: StoreId, too_many: bool) -> Option<Vec<Edge>> {
+    fn chain(&self, store: StoreId, too_many: bool, is_usable: fn(&Edge) -> bool) -> Option<Vec<Edge<'a>>> {
         if too_many {
-            return self.shortest(&[store], |other| other != store && self.accounts[&other].excess() < self.tolerance);
+            return self.shortest(&[store], is_usable, |other| other != store && self.accounts[&other].excess() < self.tolerance);
         }
         let can_spare = |account: &Account| account.excess() > -self.tolerance;
         let mut donors: Vec<StoreId> =
             self.accounts.iter().filter(|(other, account)| **other != store && can_spare(account)).map(|(other, _)| *other).collect();
         donors.sort_by_key(|donor| (Reverse(self.accounts[donor].excess()), *donor));
-        self.shortest(&donors, |other| other == store)
+        self.shortest(&donors, is_usable, |other| other == store)
     }
 
     /// Breadth first from the sources to the goal with the least excess among the nearest.
-    fn shortest(&self, sources: &[StoreId], is_goal: impl Fn(StoreId) -> bool) -> Option<Vec<Edge>> {
+    fn shortest(&self, sources: &[StoreId], is_usable: fn(&Edge) -> bool, is_goal: impl Fn(StoreId) -> bool) -> Option<Vec<Edge<'a>>> {
         let mut depth: BTreeMap<StoreId, usize> = sources.iter().map(|source| (*source, 0)).collect();
         let mut came_by: BTreeMap<StoreId, Edge> = BTreeMap::new();
         let mut queue: VecDeque<StoreId> = sources.iter().copied().collect();
         while let Some(here) = queue.pop_front() {
-            for edge in self.edges.iter().filter(|edge| edge.from == here) {
-                if !depth.contains_key(&edge.to) {
-                    depth.insert(edge.to, depth[&here] + 1);
-                    came_by.insert(edge.to, *edge);
-                    queue.push_back(edge.to);
+            for edge in self.edges.get(&here).into_iter().flatten().filter(|edge| is_usable(edge)) {
+                if !depth.contains_key(&edge.to.store) {
+                    depth.insert(edge.to.store, depth[&here] + 1);
+                    came_by.insert(edge.to.store, *edge);
+                    queue.push_back(edge.to.store);
                 }
             }
         }
@@ -170,9 +187,12 @@ impl Books<'_> {
 
     /// Enters a transfer. A shard moves once per plan.
     fn transfer(&mut self, edge: Edge) {
-        debug_assert!(self.view.may_lead(edge.to, self.policy), "a leader goes only to a node that may lead");
-        self.edges.retain(|other| other.shard != edge.shard);
+        debug_assert!(self.view.may_lead(edge.to.store, self.policy), "a leader goes only to a node that may lead");
+        self.edges.entry(edge.from).or_default().retain(|other| other.shard.shard != edge.shard.shard);
+        if let Some(ledger) = &mut self.ledger {
+            ledger.transfer(edge.shard, edge.to);
+        }
         self.accounts.get_mut(&edge.from).expect("a chain joins accounts").leaders -= 1;
-        self.accounts.get_mut(&edge.to).expect("a chain joins accounts").leaders += 1;
+        self.accounts.get_mut(&edge.to.store).expect("a chain joins accounts").leaders += 1;
     }
 }

@@ -7,6 +7,7 @@
 //!                          ├ placement        first replicas of each shard; what was planned and is not there yet
 //!                          ├ moves            replicas: lost, silent, leaving, crowded: learner → catch up → swap in one joint change
 //!                          │ └ replica_balance  those that are better elsewhere, for the sake of disks and of numbers
+//!                          ├ load_balance     leaders: away from a busy node or shard loop, where the policy asks for it
 //!                          └ leader_balance   leaders: expectation ± tolerance, the shortest chain of transfers, preferably none
 //!
 //!   stores + bucket ─► bootstrap   adopt, restore, initialise, wait or refuse
@@ -47,6 +48,7 @@
 //!     disk_bytes: 100 << 30,
 //!     disk_used_bytes: 0,
 //!     replicas: Default::default(),
+//!     load: None,
 //! };
 //! let view = |node: &NodeView| View {
 //!     epoch: Epoch(3),
@@ -57,6 +59,7 @@
 //!     is_created: false,
 //!     allows_evictions: false,
 //!     is_archive_within_bound: true,
+//!     is_rolling_out: false,
 //! };
 //!
 //! let first = plan(&view(&node), &policy);
@@ -69,12 +72,14 @@
 //! # Ok::<(), strata_planner::PlacementError>(())
 //! ```
 //!
-//! Not done here: the operator decides which shards split. Load does not count yet, only numbers of leaders and replicas, and how full disks are.
+//! Not done here: the operator decides which shards split. Replicas never move by load, since copies add load and would fight the balance of disks.
 
 pub mod bootstrap;
 mod check;
 pub mod evictions;
 mod leader_balance;
+mod ledger;
+mod load_balance;
 mod moves;
 mod placement;
 mod plan;
@@ -88,6 +93,6 @@ mod view;
 pub use check::{Rule, Violation, check, check_placement};
 pub use placement::{PlacementError, place};
 pub use plan::plan;
-pub use policy::{Policy, REPLICATION_FACTOR_MAX};
-pub use step::{Action, Cause, Plan, Reason, Step, Waiting};
-pub use view::{LATER_PEERS_FROM, Location, MemberView, NodeState, NodeView, PlannedShard, ShardView, View};
+pub use policy::{LoadPolicy, Policy, REPLICATION_FACTOR_MAX};
+pub use step::{Action, Cause, Overload, Plan, Reason, Step, Waiting};
+pub use view::{Averages, LATER_PEERS_FROM, Location, MemberView, NodeLoad, NodeState, NodeView, PlannedShard, ShardLoad, ShardView, View};

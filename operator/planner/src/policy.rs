@@ -27,6 +27,29 @@ pub struct Policy {
     pub moves_max: usize,
     /// How many leaders one plan transfers. One chain of transfers that is longer goes alone.
     pub transfers_max: usize,
+    /// Whether leaders move away from busy nodes. Their numbers are then balanced only where that does not undo it.
+    pub moves_by_load: bool,
+    /// The bounds of those moves.
+    pub load: LoadPolicy,
+}
+
+/// The bounds of moves by load.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LoadPolicy {
+    /// For how long a shard keeps a new leader, in milliseconds.
+    pub rest_millis: u64,
+    /// For how long the load of a shard with a new leader is unknown, in milliseconds; at most `rest_millis`.
+    pub unknown_millis: u64,
+    /// Minimum work of a node or loop that gives leaders away, in units per second. A cluster with less in all is idle.
+    pub work_min: u64,
+    /// Maximum number of leaders that one plan moves by load. Their nodes then wait for `unknown_millis`.
+    pub transfers_max: usize,
+}
+
+impl Default for LoadPolicy {
+    fn default() -> LoadPolicy {
+        LoadPolicy { rest_millis: 600_000, unknown_millis: 120_000, work_min: 500, transfers_max: 64 }
+    }
 }
 
 /// The highest replication factor.
@@ -46,6 +69,8 @@ impl Default for Policy {
             disk_used_max_percent: 80,
             moves_max: 2,
             transfers_max: 8,
+            moves_by_load: false,
+            load: LoadPolicy::default(),
         }
     }
 }

@@ -161,6 +161,8 @@ pub enum Reason {
         /// How many are expected of it.
         expected: u32,
     },
+    /// A node or a shard loop is busy, and leads much more work than others.
+    Busy(Overload),
     /// A replica cannot stay where it is, or is better elsewhere.
     Needed(Cause),
     /// The replica that leads is to be removed.
@@ -178,6 +180,23 @@ pub enum Reason {
         /// How many entries the learner lacks.
         lag_entries: u64,
     },
+}
+
+/// The figures of a move by load, over the last minute. Work is in units per second, after the earlier moves of the same plan.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Overload {
+    /// The node that gives the leader away.
+    pub store: StoreId,
+    /// Its shard loop, if that is what is busy. All figures are then those of loops.
+    pub shard_loop: Option<u16>,
+    /// How busy it is.
+    pub busy_percent: u64,
+    /// The work that it leads.
+    pub work: u64,
+    /// The part of that work which moves.
+    pub shard_work: u64,
+    /// The work that the receiver leads.
+    pub receiver_work: u64,
 }
 
 /// Why a replica is to go from its store, the most urgent first.
@@ -362,6 +381,7 @@ impl fmt::Display for Reason {
             Reason::Planned => write!(out, "planned at initialisation"),
             Reason::LeadsTooMuch { store, leaders, expected } => write!(out, "{store} leads {leaders}, expected {expected}, too many"),
             Reason::LeadsTooLittle { store, leaders, expected } => write!(out, "{store} leads {leaders}, expected {expected}, too few"),
+            Reason::Busy(overload) => overload.fmt(out),
             Reason::Needed(cause) => cause.fmt(out),
             Reason::LeaderLeaves => write!(out, "the replica that leads moves to another store"),
             Reason::TooFewVoters => write!(out, "the shard has fewer voters than declared"),
@@ -370,6 +390,15 @@ impl fmt::Display for Reason {
             Reason::CaughtUp { cause: Some(cause), lag_entries } => write!(out, "it lags by {lag_entries} entries, and {cause}"),
             Reason::CaughtUp { cause: None, lag_entries } => write!(out, "it lags by {lag_entries} entries"),
         }
+    }
+}
+
+impl fmt::Display for Overload {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Overload { store, shard_loop, busy_percent, work, shard_work, receiver_work } = self;
+        shard_loop.iter().try_for_each(|number| write!(out, "shard loop {number} of "))?;
+        write!(out, "{store} is {busy_percent}% busy and leads {work} units of work a second; ")?;
+        write!(out, "the shard has {shard_work}, and the receiver {receiver_work}")
     }
 }
 

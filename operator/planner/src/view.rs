@@ -30,6 +30,8 @@ pub struct View {
     pub allows_evictions: bool,
     /// Whether the log archive is within its declared bound. True where there is no archive.
     pub is_archive_within_bound: bool,
+    /// Whether pods are still to be restarted for a change.
+    pub is_rolling_out: bool,
 }
 
 /// A node: the store on its disk and what is known of the process above it.
@@ -59,6 +61,39 @@ pub struct NodeView {
     pub disk_used_bytes: u64,
     /// The shards it reports a replica of.
     pub replicas: BTreeSet<ShardId>,
+    /// How busy it is; `None` while it does not say.
+    pub load: Option<NodeLoad>,
+}
+
+/// Two moving averages of one figure.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Averages {
+    /// Over about the last minute.
+    pub one_minute: u32,
+    /// Over about the last ten minutes.
+    pub ten_minutes: u32,
+}
+
+/// How busy a node is.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeLoad {
+    /// For how long its process has run, in milliseconds.
+    pub uptime_millis: u64,
+    /// Its CPU time, in thousandths of what it may use.
+    pub cpu_permille: Averages,
+    /// The time that each shard loop is at work, in thousandths, by the loops' numbers.
+    pub loops_permille: Vec<Averages>,
+}
+
+/// What commands ask of a shard's leader. Work is counted at fixed weights, so it is the same on any node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ShardLoad {
+    /// For how long the leader has led and counted, in milliseconds.
+    pub led_millis: u64,
+    /// Units of work per second.
+    pub work: Averages,
+    /// The part of `work` that its shard loop does.
+    pub loop_work: Averages,
 }
 
 /// What may fail together with a store.
@@ -116,6 +151,8 @@ pub struct ShardView {
     pub file_bytes: u64,
     /// The replication factor of its table, where that has one of its own.
     pub replication_factor: Option<u8>,
+    /// The load of its leader; `None` while nobody leads, or the leader does not say.
+    pub load: Option<ShardLoad>,
 }
 
 /// A member of a shard.
@@ -137,6 +174,8 @@ pub struct MemberView {
     pub is_stopped: bool,
     /// Whether its node has found damage in its files, and has not repaired it yet.
     pub is_damaged: bool,
+    /// The number of the shard loop that has its replica; `None` while its node does not say.
+    pub shard_loop: Option<u16>,
 }
 
 impl View {
@@ -220,6 +259,11 @@ impl ShardView {
     /// The members that vote.
     pub fn voters(&self) -> impl Iterator<Item = &MemberView> {
         self.members.iter().filter(|member| member.is_voter)
+    }
+
+    /// Whether its leader may move for balance. A copy to a learner would begin again from another leader.
+    pub(crate) fn may_change_leader(&self) -> bool {
+        !self.is_joint && self.members.iter().all(|member| member.is_voter)
     }
 
     /// How many entries the leader has committed that it does not know to be on this member's disk; `None` while nobody leads.

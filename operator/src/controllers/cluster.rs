@@ -24,6 +24,9 @@ use strata_crds::{Condition, ErrorClass, KVCluster, KVClusterStatus, Problem, Sp
 use strata_telemetry::{child_span, spans};
 use tracing::Instrument;
 
+/// The conditions that are present only while they are false.
+const WARNINGS: [&str; 4] = [decide::LIMITS_FIT, decide::LOAD_SPREAD, decide::REPLICAS_SPREAD, decide::SCRIPT_RIGHTS_STATED];
+
 /// One pass over one cluster.
 pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result<Action, Error> {
     let (name, context) = (cluster.name_any(), &*context);
@@ -85,6 +88,7 @@ async fn carry_out(context: &Context, seen: &Seen, mut decision: Decision, is_wr
     let span = spans::current();
     context.metrics.note_cluster(&seen.observation, &decision.status);
     let outcome = act::act(context, seen, &decision.acts).instrument(child_span!(&span, "act", acts = decision.acts.len())).await?;
+    tell_load_moves(context, seen, &decision, &outcome).await;
     tell_rejected(&seen.observation, &mut decision.status, &outcome.rejected);
     if decide::is_news(&seen.observation, &decision.status) {
         act::write_status(context, &seen.observation.cluster, &decision.status).await?;
@@ -93,6 +97,16 @@ async fn carry_out(context: &Context, seen: &Seen, mut decision: Decision, is_wr
     // Only what was written is told: the next pass would see, and tell, the same change again.
     report(context, seen, &decision).instrument(child_span!(&span, "report")).await?;
     outcome.failed.map_or_else(|| Ok(Action::requeue(decision.look_again)), Err)
+}
+
+/// Tells of each move by load that a node accepted. No later pass knows of it, so it does not wait for the status, whose write may fail.
+async fn tell_load_moves(context: &Context, seen: &Seen, decision: &Decision, outcome: &act::Outcome) {
+    const REASON: &str = "LeaderMovedByLoad";
+    for message in outcome.transferred.iter().filter_map(|shard| decision.load_moves.get(shard)) {
+        tracing::info!(cluster = decide::subject(&seen.observation), reason = REASON, message);
+        let told = act::tell(context, seen, EventType::Normal, REASON.to_owned(), message.clone()).await;
+        told.unwrap_or_else(|error| tracing::warn!(%error, "cannot publish an event"));
+    }
 }
 
 /// Adds to the status what the API server rejected. It is tried again at every pass, and logged once.
@@ -134,10 +148,8 @@ fn losses<'a>(before: &[Problem], now: &'a [Problem]) -> Vec<&'a Problem> {
 
 /// The changes of conditions that are worth an event.
 fn changes<'a>(before: &[Condition], now: &'a [Condition]) -> Vec<&'a Condition> {
-    let told = now.iter().filter(|now| {
-        ["Ready", "ClientAccessReady", decide::LIMITS_FIT, decide::MIRRORING, decide::REPLICAS_SPREAD, decide::SCRIPT_RIGHTS_STATED]
-            .contains(&now.type_.as_str())
-    });
+    let told =
+        now.iter().filter(|now| ["Ready", "ClientAccessReady", decide::MIRRORING].iter().chain(&WARNINGS).any(|kind| now.type_ == *kind));
     // It has an event for each table.
     let told = told.filter(|now| now.reason != StreamStatus::FORCED_PROMOTION);
     let mut changed: Vec<&Condition> = told.filter(|now| status::is_new(before, now)).collect();
@@ -189,9 +201,7 @@ async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(
         let Condition { type_: condition, status, reason, message, .. } = now;
         tracing::info!(cluster = decide::subject(&seen.observation), condition, status, reason, message, "condition changed");
         let is_bad = !decision.status.problems.is_empty()
-            || condition == decide::LIMITS_FIT
-            || condition == decide::REPLICAS_SPREAD
-            || condition == decide::SCRIPT_RIGHTS_STATED
+            || WARNINGS.contains(&condition.as_str())
             || (condition == decide::MIRRORING && status == "False");
         let kind = if is_bad { EventType::Warning } else { EventType::Normal };
         act::tell(context, seen, kind, reason.clone(), message.clone()).await?;

@@ -1,4 +1,4 @@
-//! Which replicas are being copied, from where to where and why, and how far they are.
+//! Which replicas are being copied, from where to where and why, and how far they are; and which leaders move by load.
 
 use crate::{
     life::{self, Life},
@@ -49,6 +49,12 @@ pub(super) fn waiting(seen: &Observation, plan: &Plan) -> Vec<String> {
     let more = plan.waiting.len() - told.len();
     told.extend((more > 0).then(|| format!("and {more} more like these")));
     told
+}
+
+/// Each move of a leader by load, with its figures and the names of pods.
+pub(super) fn load_moves(seen: &Observation, plan: &Plan) -> BTreeMap<ShardId, String> {
+    let moves = plan.steps.iter().filter(|step| matches!(step.reason, Reason::Busy(_)));
+    moves.filter_map(|step| Some((step.action.shard()?, Pods::of(seen).named(step)))).collect()
 }
 
 /// The pods by their stores, which is how plans call them.

@@ -11,6 +11,7 @@ mod durability;
 mod holds;
 mod jobs;
 mod lease;
+mod load_moves;
 mod old_manifests;
 mod readiness;
 mod recovery;

@@ -10,6 +10,10 @@
 //! shards 0-3 of 4 on a1* b1 c1             several alike; `of` is how many cover the table, 16 where not said
 //! shard 0 on a1* b1 c1!                    the replica on c1 stopped; `c1?` is damaged
 //! shard 0 on a1* b1 c2=1025                the member on c2 has the id 1025; otherwise ids count from 1
+//! policy load 1                            leaders move by load
+//! busy a1 90 loops 80 10 up 5              a1 uses 90% of its CPUs, its loops 80% and 10%, and it started 5 minutes ago; `90/20` for one and ten minutes
+//! work 0-3 1000 loop 800 on 1 led 5        each of these shards has so much work, 800 of it on loop 1 of any node, and a leader since 5 minutes
+//! rollout begins                           or `ends`
 //! archive behind
 //! evictions allowed                        the budget was not seen closed; `refused`, as it is from the beginning, that it was
 //! pod orders-a-0 on a1 outdated            a pod for `rollout` and `evictions`; then outdated, crashed, unready; `on ?` before it has reported
@@ -37,7 +41,7 @@ use std::{
 };
 use strata_base::{Hlc, IncarnationId, PeerId, ShardId, StoreId};
 use strata_planner::{
-    MemberView, NodeState, Plan,
+    Averages, MemberView, NodeLoad, NodeState, Plan, ShardLoad,
     bootstrap::{self, BootstrapPolicy, BootstrapView, BucketFact, ReplicaFact, StoreFact},
     check, check_placement, evictions, plan,
     rollout::{self, PodView},
@@ -71,6 +75,9 @@ impl Script {
             ["shard", ordinal, "on", members @ ..] => self.shards(ordinal, 16, members),
             ["shards", range, "on", members @ ..] => self.shards(range, 16, members),
             ["shards", range, "of", count, "on", members @ ..] => self.shards(range, number(count) as u16, members),
+            ["busy", name, percent, rest @ ..] => self.busy(name, percent, rest),
+            ["work", range, work, rest @ ..] => self.work(range, work, rest),
+            ["rollout", verb] => self.world.view.is_rolling_out = *verb == "begins",
             ["archive", "behind"] => self.world.view.is_archive_within_bound = false,
             ["archive", "within"] => self.world.view.is_archive_within_bound = true,
             ["evictions", "allowed"] => self.world.view.allows_evictions = true,
@@ -100,6 +107,7 @@ impl Script {
                 "tolerance" => policy.leader_tolerance = value as u32,
                 "moves" => policy.moves_max = value as usize,
                 "transfers" => policy.transfers_max = value as usize,
+                "load" => policy.moves_by_load = value > 0,
                 "lag" => policy.lag_entries_max = value,
                 other => panic!("no policy {other:?}: see the head of golden.rs"),
             }
@@ -152,6 +160,23 @@ impl Script {
             made.is_joint = words.contains(&"joint");
             self.world.view.shards.retain(|other| other.shard != made.shard);
             self.world.add_shard(made);
+        }
+    }
+
+    fn busy(&mut self, name: &str, percent: &str, words: &[&str]) {
+        let loops = words.iter().skip_while(|word| **word != "loops").skip(1).take_while(|word| **word != "up");
+        let loops_permille = loops.map(|percent| averages(percent, 10)).collect();
+        let load = NodeLoad { uptime_millis: millis_after("up", words), cpu_permille: averages(percent, 10), loops_permille };
+        self.world.view.nodes.get_mut(&store(name)).expect("the node was declared").load = Some(load);
+    }
+
+    fn work(&mut self, range: &str, work: &str, words: &[&str]) {
+        let (first, last) = range.split_once('-').unwrap_or((range, range));
+        let named: Vec<ShardId> = (number(first)..=number(last)).map(|ordinal| ShardId::derive(INCARNATION.0, 0, ordinal as u32)).collect();
+        for shard in self.world.view.shards.iter_mut().filter(|shard| named.contains(&shard.shard)) {
+            let loop_work = averages(word_after("loop", words).unwrap_or("0"), 1);
+            shard.load = Some(ShardLoad { led_millis: millis_after("led", words), work: averages(work, 1), loop_work });
+            shard.members.iter_mut().for_each(|member| member.shard_loop = word_after("on", words).map(|word| number(word) as u16));
         }
     }
 
@@ -261,6 +286,20 @@ fn bucket(words: &[&str]) -> BucketFact {
 fn lines(lines: impl Iterator<Item = String>, otherwise: &str) -> String {
     let all: String = lines.map(|line| format!("{line}\n")).collect();
     if all.is_empty() { format!("{otherwise}\n") } else { all }
+}
+
+fn word_after<'a>(key: &str, words: &[&'a str]) -> Option<&'a str> {
+    words.iter().skip_while(|word| **word != key).nth(1).copied()
+}
+
+/// The minutes that follow a key, or else an hour.
+fn millis_after(key: &str, words: &[&str]) -> u64 {
+    word_after(key, words).map_or(60, number) * 60_000
+}
+
+fn averages(word: &str, factor: u32) -> Averages {
+    let (short, long) = word.split_once('/').unwrap_or((word, word));
+    Averages { one_minute: number(short) as u32 * factor, ten_minutes: number(long) as u32 * factor }
 }
 
 fn number(word: &str) -> u64 {

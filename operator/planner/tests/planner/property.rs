@@ -15,7 +15,7 @@ fn node_kind() -> impl Strategy<Value = u8> {
 }
 
 #[derive(Clone, Debug)]
-struct Seeds {
+pub struct Seeds {
     factor: u8,
     tolerance: u32,
     moves: usize,
@@ -26,7 +26,7 @@ struct Seeds {
     oddities: Vec<u8>,
 }
 
-fn seeds() -> impl Strategy<Value = Seeds> {
+pub fn seeds() -> impl Strategy<Value = Seeds> {
     (
         prop_oneof![Just(1u8), Just(3), Just(3), Just(3), Just(5)],
         1u32..4,
@@ -72,7 +72,7 @@ fn machine(zone: u8, store: StoreId) -> String {
 }
 
 /// Any cluster at all: lags, silence, lost disks, joint changes, learners, shards without leaders.
-fn any_world(seeds: &Seeds) -> World {
+pub fn any_world(seeds: &Seeds) -> World {
     let mut world = World::new();
     world.policy = Policy {
         replication_factor: seeds.factor,
@@ -166,7 +166,7 @@ fn rest(world: &mut World) -> Vec<Action> {
     panic!("no rest after {PASSES_MAX} passes, the last steps first: {last:#?}");
 }
 
-fn sound_plan(world: &World) -> Plan {
+pub fn sound_plan(world: &World) -> Plan {
     let made = plan(&world.view, &world.policy);
     assert_eq!(check(&world.view, &world.policy, &made), [], "{made:#?}");
     assert_eq!(made, plan(&world.view, &world.policy), "same view, same plan");
@@ -174,7 +174,7 @@ fn sound_plan(world: &World) -> Plan {
 }
 
 /// Leaders per node against replicas ÷ factor, computed from first principles.
-fn assert_balanced(world: &World) {
+pub fn assert_balanced(world: &World) {
     let mut leaders: BTreeMap<StoreId, i64> = BTreeMap::new();
     let mut replicas: BTreeMap<StoreId, i64> = BTreeMap::new();
     for found in &world.view.shards {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use strata_base::{Epoch, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
 use strata_planner::{
-    Action, Location, MemberView, NodeState, NodeView, PlacementError, PlannedShard, Policy, ShardView, Step, View, place,
+    Action, Location, MemberView, NodeState, NodeView, PlacementError, PlannedShard, Policy, ShardLoad, ShardView, Step, View, place,
 };
 
 /// The incarnation of every cluster in these tests.
@@ -37,13 +37,24 @@ pub fn node(zone: &str, state: NodeState) -> NodeView {
         disk_bytes: DISK_BYTES,
         disk_used_bytes: 0,
         replicas: Default::default(),
+        load: None,
     }
 }
 
 /// A member that has everything.
 pub fn voter(peer: u64, store: StoreId) -> MemberView {
     let (matched, applied) = (Some(COMMITTED), Some(COMMITTED));
-    MemberView { peer: PeerId(peer), store, is_voter: true, matched, applied, is_active: true, is_stopped: false, is_damaged: false }
+    MemberView {
+        peer: PeerId(peer),
+        store,
+        is_voter: true,
+        matched,
+        applied,
+        is_active: true,
+        is_stopped: false,
+        is_damaged: false,
+        shard_loop: None,
+    }
 }
 
 /// A shard of the default table, the `ordinal`-th of `count`.
@@ -58,6 +69,7 @@ pub fn shard(ordinal: u16, count: u16, members: Vec<MemberView>, leader: Option<
         leader,
         committed: COMMITTED,
         file_bytes: 0,
+        load: None,
     }
 }
 
@@ -95,7 +107,10 @@ impl World {
         match &step.action {
             Action::Join { store } => self.node(*store).state = NodeState::Member,
             Action::Create { on, shard, slots, members, .. } => self.create(*on, *shard, *slots, members),
-            Action::Transfer { shard, to, .. } => self.shard(*shard).leader = Some(*to),
+            Action::Transfer { shard, to, .. } => {
+                let found = self.shard(*shard);
+                (found.leader, found.load) = (Some(*to), found.load.and(Some(ShardLoad::default())));
+            }
             Action::AddLearner { shard, peer, store, .. } => {
                 self.node(*store).replicas.insert(*shard);
                 let found = self.shard(*shard);
