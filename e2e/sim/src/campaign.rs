@@ -54,7 +54,7 @@ struct Tally {
 pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Result<bool, Failure> {
     silence_panics();
     checker::prepare()?;
-    let Seeds { first, count, by_operators, only_slabs, only_transactions, .. } = seeds;
+    let Seeds { first, count, by_operators, only_slabs, only_transactions, only_load_moves, .. } = seeds;
     let operators = if by_operators { " OPERATORS=1" } else { "" };
     say(format!("sim: SEED_BASE={first} SEEDS={count}{operators}"));
     let (tally, pace, begun) = (Mutex::new(Tally::default()), Pace::new(seeds), Instant::now());
@@ -62,7 +62,8 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Resu
     pace.over(|seed| {
         let story = Story::of(seed);
         let run = if by_operators { story.by_operators(seed, None) } else { story.run(seed, None) };
-        if (only_slabs && run.options.slabs.is_none()) || (only_transactions && !run.options.reaches_transactions()) {
+        let lacks_load_moves = only_load_moves && !run.options.moves_by_load();
+        if (only_slabs && run.options.slabs.is_none()) || (only_transactions && !run.options.reaches_transactions()) || lacks_load_moves {
             return true;
         }
         let outcome = judge_seed(seed, &run, folder.path());
@@ -101,13 +102,7 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Resu
     say_streams(&tally.counts);
     say_damage(&tally.counts);
     say_transactions(&tally.counts);
-    let slab_reads = || tally.counts.iter().map(|counts| counts.slab_reads);
-    say(format!(
-        "sim: played={} with_slab_reads={} slab_reads={}",
-        tally.counts.len(),
-        slab_reads().filter(|reads| *reads > 0).count(),
-        slab_reads().sum::<u64>()
-    ));
+    say_played(&tally.counts);
     say(format!(
         "sim: seeds={done} violations={} seeds_per_hour={rate:.0} ops_median={} faults_median={} leader_changes_median={} restores={} copied_tablets={} splits={} recoveries={}",
         tally.violations,
@@ -120,6 +115,13 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Resu
         tally.counts.iter().map(|counts| counts.recoveries).sum::<u64>(),
     ));
     Ok(tally.violations == 0)
+}
+
+fn say_played(counts: &[Counts]) {
+    let told = |name: &str, figure: fn(&Counts) -> u64| {
+        format!("with_{name}={} {name}={}", counts.iter().filter(|of| figure(of) > 0).count(), counts.iter().map(figure).sum::<u64>())
+    };
+    say(format!("sim: played={} {} {}", counts.len(), told("slab_reads", |of| of.slab_reads), told("load_moves", |of| of.load_moves)));
 }
 
 fn say_transactions(counts: &[Counts]) {

@@ -10,6 +10,7 @@ pub(crate) mod contents;
 pub(crate) mod convergence;
 pub(crate) mod hosts;
 pub(crate) mod leases;
+pub(crate) mod load;
 mod logs;
 pub(crate) mod operator;
 mod promises;

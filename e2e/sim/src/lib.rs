@@ -69,7 +69,7 @@ pub use planted::Planted;
 pub use played::{Counts, Played, StreamCounts, TransactionCounts};
 pub use schedule::{
     fault::{Amnesia, Disaster, Fault, Loss, Mishap, OperatorFault, RestoreStage, TimedFault, Victim, Work},
-    options::{OperatorTrouble, Options, StoreTrouble, StreamOptions},
+    options::{LoadMoves, OperatorTrouble, Options, StoreTrouble, StreamOptions},
     run::{Run, VERSION},
     setback::{Casualty, RestorePhase, Setback},
     steps::{SplitStage, Step},

@@ -19,6 +19,9 @@ pub(crate) const FOUNDED_BOUND: u64 = 60 * SECOND;
 /// leaders that are spread again.
 pub(crate) const ROLLED_OUT_BOUND: u64 = 150 * SECOND;
 
+/// The longest time between two passes of an operator that nothing disturbs, with room for slow clocks, in simulated microseconds.
+pub(crate) const PASS_BOUND: u64 = 7 * SECOND;
+
 /// How old what followers answer may be, in milliseconds.
 pub(crate) const STALENESS_MILLIS: u64 = 1_000;
 

@@ -41,6 +41,9 @@ enum What {
         /// Skip the seeds in which no transaction spans shards.
         #[arg(long)]
         transactions: bool,
+        /// Skip the seeds in which leaders do not move by load.
+        #[arg(long)]
+        load_moves: bool,
         /// Print the hash of each seed's trace. A refactoring leaves all of them as they were.
         #[arg(long)]
         traces: bool,
@@ -108,11 +111,19 @@ fn schedules() -> PathBuf {
 
 fn main() -> Result<ExitCode, Failure> {
     let is_well = match Arguments::parse().what {
-        What::Run { seeds, seed_base, threads, operators, slabs, transactions, traces, no_shrink, keep } => {
+        What::Run { seeds, seed_base, threads, operators, slabs, transactions, load_moves, traces, no_shrink, keep } => {
             let by_clock = || SystemTime::UNIX_EPOCH.elapsed().map_or(1, |since| since.as_nanos() as u64);
             let first = seed_base.unwrap_or_else(by_clock);
             campaign::run(
-                Seeds { first, count: seeds, threads, by_operators: operators, only_slabs: slabs, only_transactions: transactions },
+                Seeds {
+                    first,
+                    count: seeds,
+                    threads,
+                    by_operators: operators,
+                    only_slabs: slabs,
+                    only_transactions: transactions,
+                    only_load_moves: load_moves,
+                },
                 &keep,
                 traces,
                 !no_shrink,
@@ -122,7 +133,7 @@ fn main() -> Result<ExitCode, Failure> {
         What::Replay { schedule } => campaign::replay(&schedule)?,
         What::Planted { mistakes, seeds, seed_base, threads } => {
             let mistakes = if mistakes.is_empty() { Planted::all() } else { mistakes };
-            let seeds = Seeds { first: seed_base, count: seeds, threads, by_operators: false, only_slabs: false, only_transactions: false };
+            let seeds = Seeds { first: seed_base, count: seeds, threads, ..Seeds::default() };
             campaign::planted(&mistakes, seeds)?
         }
     };

@@ -2,6 +2,7 @@
 
 mod disasters;
 mod holes;
+mod hot_node;
 mod lost_quorum;
 mod new_archive;
 mod pins;
@@ -69,6 +70,7 @@ fn play(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
     let faults_end = settle::rolled_out_since(sim, faults_end)?;
     let scales = run.faults.iter().any(|timed| matches!(timed.fault, Fault::Operator(OperatorFault::Scale { .. })));
     let faults_end = if scales { scaling::play(sim, faults_end)? } else { faults_end };
+    let faults_end = hot_node::play(sim, faults_end)?;
 
     settle::read_back(sim, faults_end)?;
     settle::converge(sim, faults_end)?;
@@ -144,6 +146,9 @@ fn played(Simulation { cx, cluster, workloads, checkers, .. }: Simulation) -> Pl
     if cx.options.has_transactions {
         let TransactionCounts { committed, recoveries, restores, .. } = counts.transactions;
         summary += &format!("; {committed} transactions, {recoveries} recoveries, {restores} audited restores");
+    }
+    if cx.options.moves_by_load() {
+        summary += &format!("; {} moves by load", counts.load_moves);
     }
     if cx.options.retention_millis.is_some() {
         let Counts { floor_millis, needed_documents: (first, newest), freed_documents, .. } = counts;

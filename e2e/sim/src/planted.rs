@@ -106,8 +106,14 @@ impl Planted {
             || self.needs_repair()
             || self.needs_recovery()
             || self.needs_table()
+            || self.needs_load_moves()
             || (self.needs_transactions() && self.needs_bucket())
             || self.rule().is_some_and(|rule| of_operators.contains(&rule))
+    }
+
+    /// Whether it can only show where leaders move by load.
+    pub(crate) fn needs_load_moves(self) -> bool {
+        matches!(self.rule(), Some(Mistake::CountsUndoLoad | Mistake::LoadWithoutRest | Mistake::UnknownIsIdle))
     }
 
     /// Whether it can only show where a table is replaced.

@@ -76,6 +76,8 @@ pub struct Counts {
     pub loads: u64,
     /// Reconcile passes that operators began.
     pub operator_passes: u64,
+    /// Transfers of leaders that they decided on for load.
+    pub load_moves: u64,
     /// Requests of applications that ended.
     pub application_requests: u64,
     /// Their writes that were refused for want of memory.

@@ -179,7 +179,7 @@ impl<P: FnMut(&Run) -> Option<Violation>, E: Fn(&Shrunk) -> bool> Search<P, E> {
 
     /// Nothing special that is not needed.
     fn plainer_options(&mut self) {
-        let changes: [fn(&mut Run); 22] = [
+        let changes: [fn(&mut Run); 23] = [
             |run| run.options.disaster = None,
             |run| run.options.operator = None,
             |run| run.options.operator = run.options.operator.map(|_| OperatorTrouble::default()),
@@ -195,6 +195,7 @@ impl<P: FnMut(&Run) -> Option<Violation>, E: Fn(&Shrunk) -> bool> Search<P, E> {
             |run| run.options.attach_first = false,
             |run| run.options.part_bytes = None,
             |run| run.options.slabs = None,
+            |run| run.options.load_moves = None,
             |run| run.options.has_transactions = false,
             |run| run.options.cold_after_millis = None,
             |run| run.options.retention_millis = None,

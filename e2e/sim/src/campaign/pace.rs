@@ -16,7 +16,7 @@ use strata_e2e::{failure::Failure, say::say};
 const SLOW_SEED: Duration = Duration::from_secs(120);
 
 /// Which seeds, on how many threads.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Seeds {
     /// The first.
     pub first: u64,
@@ -30,6 +30,8 @@ pub struct Seeds {
     pub only_slabs: bool,
     /// Whether those in which no transaction spans shards are skipped.
     pub only_transactions: bool,
+    /// Whether those in which leaders do not move by load are skipped.
+    pub only_load_moves: bool,
 }
 
 /// How far a run over seeds is.
@@ -120,8 +122,9 @@ impl Pace {
         let operators = if self.seeds.by_operators { " OPERATORS=1" } else { "" };
         let slabs = if self.seeds.only_slabs { " SLABS=1" } else { "" };
         let transactions = if self.seeds.only_transactions { " TRANSACTIONS=1" } else { "" };
+        let load_moves = if self.seeds.only_load_moves { " LOAD_MOVES=1" } else { "" };
         format!(
-            "make sim SEED_BASE={} SEEDS={}{operators}{slabs}{transactions}",
+            "make sim SEED_BASE={} SEEDS={}{operators}{slabs}{transactions}{load_moves}",
             self.seeds.first.wrapping_add(done),
             self.seeds.count - done
         )
@@ -134,7 +137,7 @@ mod tests {
 
     #[test]
     fn what_was_interrupted_goes_on_where_a_seed_was_not_played_to_its_end() {
-        let pace = Pace::new(Seeds { first: 100, count: 10, threads: 2, by_operators: false, only_slabs: false, only_transactions: false });
+        let pace = Pace::new(Seeds { first: 100, count: 10, threads: 2, ..Seeds::default() });
         assert_eq!(pace.rest(), "make sim SEED_BASE=100 SEEDS=10");
         assert_eq!((pace.begin(), pace.begin(), pace.begin()), (Some(0), Some(1), Some(2)));
         pace.place().playing.remove(&0);
@@ -144,10 +147,7 @@ mod tests {
 
     #[test]
     fn each_seed_is_played_once() -> Result<(), Failure> {
-        let (pace, played) = (
-            Pace::new(Seeds { first: u64::MAX, count: 50, threads: 2, by_operators: false, only_slabs: false, only_transactions: false }),
-            Mutex::new(Vec::new()),
-        );
+        let (pace, played) = (Pace::new(Seeds { first: u64::MAX, count: 50, threads: 2, ..Seeds::default() }), Mutex::new(Vec::new()));
         pace.over(|seed| {
             played.lock().unwrap_or_else(PoisonError::into_inner).push(seed);
             true

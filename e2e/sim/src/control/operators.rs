@@ -11,11 +11,15 @@
 
 mod acts;
 mod inquiry;
+mod load;
 mod pass;
 mod pods;
 
 use crate::{
-    checkers::operator::{Given, OperatorChecker},
+    checkers::{
+        load::check_decision,
+        operator::{Given, OperatorChecker},
+    },
     models::{
         cluster::{Cluster, ClusterId},
         kubernetes::{self, Kubernetes, LoadRequests, issued},
@@ -31,6 +35,7 @@ use crate::{
     },
     shell::observer::Connections,
     time::{EPOCH_MILLIS, MILLI},
+    violation::Check,
 };
 use pass::{Pass, Process};
 use std::{collections::BTreeMap, time::Duration};
@@ -195,7 +200,8 @@ impl Operators {
         let at: &Node = &cluster.nodes[node];
         let answers = !is_silent && at.any_stalled_until() <= now && self.is_reached(cx, node);
         let trust = trust();
-        let report = at.host.as_ref().map(|host| Report { trust, ..host.report() });
+        let load = |report: &Report| load::node_load(cx.options.load_moves?, report);
+        let report = at.host.as_ref().map(|host| host.report()).map(|report| Report { trust, load: load(&report), ..report });
         let Some(pass) = self.pass_of(process) else { return };
         match report {
             // Nobody listens there, which is known at once.
@@ -219,6 +225,10 @@ impl Operators {
         let Some(mut seen) = at.observation(cx, cluster, requests, self.kubernetes.uid()) else { return };
         at.ask_bucket(cx, cluster, &mut seen);
         let decision = decide(&seen);
+        cx.counts.load_moves += decision.load_moves.len() as u64;
+        if let Some(Err(sentence)) = cx.options.load_moves.map(|moves| check_decision(moves, &seen, &decision)) {
+            cx.fail(Check::Operator.says(sentence));
+        }
         let is_quiet = |act: &Act| match act {
             Act::Order { order, .. } => matches!(order.order, OrderKind::Directory { .. } | OrderKind::OpenArchive { .. }),
             _ => false,

@@ -134,6 +134,9 @@ fn declared(options: &Options, zones: usize, uid: u64) -> KVCluster {
     if options.streams.is_some() {
         manifest["spec"]["changes"] = true.into();
     }
+    if options.load_moves.is_some() {
+        manifest["spec"]["balance"]["load"] = true.into();
+    }
     if options.has_table {
         manifest["spec"]["tables"] = json!([{ "name": TABLE, "shards": 2 }]);
     }

@@ -88,6 +88,9 @@ pub struct Options {
     /// The operators that found and mend the cluster, and what goes wrong around them; without them the admin does their part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator: Option<OperatorTrouble>,
+    /// How they move leaders by load, where they do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load_moves: Option<LoadMoves>,
     /// Whether they also keep a named table, which is replaced by loads where there is a bucket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_table: bool,
@@ -155,6 +158,11 @@ impl Options {
     /// Whether clients run transactions across shards, at a feature level that is sure to allow it.
     pub fn reaches_transactions(&self) -> bool {
         self.has_transactions && (self.starts_at_newest_level || self.has_pair())
+    }
+
+    /// Whether operators move leaders by load.
+    pub fn moves_by_load(&self) -> bool {
+        self.operator.is_some() && self.load_moves.is_some()
     }
 
     /// Whether two tables mirror each other.
@@ -397,6 +405,7 @@ impl Options {
             attach_first: false,
             reads_followers: false,
             operator: None,
+            load_moves: None,
             has_table: false,
             starts_at_newest_level: false,
             splits: None,
@@ -509,6 +518,23 @@ pub struct OperatorTrouble {
     pub dropped: u64,
     /// An order reaches its node twice, the second time late.
     pub late: u64,
+}
+
+/// Moves by load, at the scale of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LoadMoves {
+    /// For how long a shard keeps a new leader, in milliseconds.
+    pub rest_millis: u64,
+    /// The work at which a node or a shard loop is half busy, in units per second.
+    pub busy_work: u64,
+}
+
+impl LoadMoves {
+    /// For how long the load of a shard with a new leader is unknown, in milliseconds.
+    pub(crate) fn unknown_millis(self) -> u64 {
+        self.rest_millis / 2
+    }
 }
 
 /// What a run does with change streams.

@@ -97,6 +97,11 @@ fn operators_found_and_repair_a_cluster() -> Result<(), Failure> {
 }
 
 #[test]
+fn operators_move_leaders_by_load() -> Result<(), Failure> {
+    check(without_bucket, |options| options.moves_by_load() && options.shards > 2 && !options.loses_quorum, |of| of.load_moves > 0)
+}
+
+#[test]
 fn operators_recover_a_lost_quorum() -> Result<(), Failure> {
     check(without_bucket, |options| options.loses_quorum, |of| of.recoveries > 0)
 }

@@ -9,6 +9,7 @@ use crate::{
         node::Node,
     },
     runtime::Context,
+    schedule::options::LoadMoves,
     time::{MILLI, SECOND},
 };
 use std::{
@@ -21,7 +22,7 @@ use strata_node_api::{MemberRole, Report, ShardReport, ShardRole};
 use strata_operator::{
     decide::question,
     decision::Act,
-    observation::{ClaimFact, Defaults, Observation, PodFact, SecretsFact, StoreFact, Stranded},
+    observation::{ClaimFact, Defaults, LoadPolicy, Observation, PodFact, SecretsFact, StoreFact, Stranded},
     places::claim_of,
 };
 
@@ -147,6 +148,7 @@ impl Process {
             identity: self.identity.clone(),
             lease_transitions: self.transitions,
             defaults: Defaults { node_image: "strata".to_owned(), operator_namespace: None },
+            load_policy: cx.options.load_moves.map(load_policy).unwrap_or_default(),
             applied: pass.applied.clone(),
             foreign: Default::default(),
             has_prepared_account: false,
@@ -198,6 +200,15 @@ impl Process {
         if !has_asked {
             self.inquiries.forget(&asker);
         }
+    }
+}
+
+fn load_policy(moves: LoadMoves) -> LoadPolicy {
+    LoadPolicy {
+        rest_millis: moves.rest_millis,
+        unknown_millis: moves.unknown_millis(),
+        work_min: moves.busy_work / 2,
+        ..LoadPolicy::default()
     }
 }
 

@@ -1,10 +1,11 @@
 //! Draws which features a run uses, and fits its other options to them.
 
 use crate::{
+    limits::SHARDS_MAX,
     planted::Planted,
     schedule::{
         fault::{Fault, Loss, Mishap, TimedFault},
-        options::{CommandBound, Options, StreamOptions, TinySlabs},
+        options::{CommandBound, LoadMoves, Options, StreamOptions, TinySlabs},
         run::Run,
     },
     time::SECOND,
@@ -62,6 +63,16 @@ pub(crate) fn draw_transactions(options: &mut Options, planted: Option<Planted>,
     let is_needed = planted.is_some_and(Planted::needs_transactions);
     options.starts_at_newest_level |= is_needed && (options.operator.is_some() || options.store.is_none());
     options.has_transactions = is_needed || (planted.is_none() && rng.bool());
+}
+
+/// Lets leaders move by load in half of the runs with operators. Other mutants than theirs are looked for without.
+pub(crate) fn draw_load_moves(options: &mut Options, planted: Option<Planted>, rng: &mut Rng) {
+    let (is_drawn, moves) = (rng.bool(), LoadMoves { rest_millis: 1_000 << rng.u32(..4), busy_work: 50 << rng.u32(..6) });
+    options.load_moves = (options.operator.is_some() && planted.map_or(is_drawn, Planted::needs_load_moves)).then_some(moves);
+    if planted.is_some_and(Planted::needs_load_moves) {
+        // A node gives only if it leads several shards and is busy.
+        (options.shards, options.load_moves) = (SHARDS_MAX, Some(LoadMoves { busy_work: 50, ..moves }));
+    }
 }
 
 /// Chooses whether the applications run, and the durability of the default table.
