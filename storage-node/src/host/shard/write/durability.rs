@@ -83,7 +83,18 @@ pub(in crate::host::shard) fn watch<T>(replica: &mut Replica<T>, cx: &LoopContex
         .next()
         .is_some_and(|oldest| oldest.proposed_ms + limits::COMMAND_DEADLINE_MILLIS < cx.env.now.monotonic_ms);
     state.is_one_zone = is_stuck || !state.remote.iter().any(keeps_up);
-    replica.group.commit_with_one_of(if state.is_one_zone { &[] } else { &state.remote });
+    let (configuration, own) = (replica.group.configuration(), replica.group.peer());
+    let can_commit = |voters: &[PeerId]| can_commit_by_groups(voters, &state.remote, |peer| *peer == own || keeps_up(peer));
+    let waits_for_zone = !state.is_one_zone && can_commit(&configuration.voters) && can_commit(&configuration.outgoing);
+    replica.group.commit_with_one_of(if waits_for_zone { &state.remote } else { &[] });
+}
+
+/// Raft asks each side of a joint change for both groups, if it has both. The old side's only local voter may be the dead one that the leader
+/// replaces, and the change would never end.
+fn can_commit_by_groups(voters: &[PeerId], remote: &[PeerId], keeps_up: impl Fn(&PeerId) -> bool) -> bool {
+    let group = |is_remote: bool| voters.iter().filter(move |peer| remote.contains(peer) == is_remote);
+    [false, true].into_iter().any(|is_remote| group(is_remote).next().is_none())
+        || [false, true].into_iter().all(|is_remote| group(is_remote).any(&keeps_up))
 }
 
 /// Whether the clients of an applied entry may hear of it. A leader that has stepped down cannot tell which zones have it.
