@@ -4,7 +4,8 @@ use super::{
     application::{Application, World, fresh_key, request},
     forwarding::Request,
 };
-use strata_kv::Reply;
+use strata_base::Hlc;
+use strata_kv::{Reply, limits::ONCE_MILLIS};
 use strata_node::host::Outcome;
 
 /// A plain client. Its GETDEL often finds nothing, and then changes nothing.
@@ -74,12 +75,27 @@ impl Application for LongReplies {
 pub(crate) struct Once {
     key: Option<String>,
     count: i64,
+    /// A time of its shard before the current number was first sent, in milliseconds.
+    since_ms: u64,
+}
+
+impl Once {
+    /// Whether the shard may have forgotten the current number. That takes an hour, which passes here only when clocks jump.
+    fn may_be_forgotten(&self, world: &World<'_>) -> bool {
+        !world.time_is_sound && (world.applied)().is_none_or(|now| now.millis() >= self.since_ms + ONCE_MILLIS)
+    }
 }
 
 impl Application for Once {
     fn step(&mut self, outcomes: Vec<Outcome>, world: &mut World<'_>) -> Result<Request, String> {
         match &outcomes[..] {
-            [Outcome::Reply(Reply::Integer(count))] if *count == self.count + 1 => self.count += 1,
+            [Outcome::Reply(Reply::Integer(count))] if *count == self.count + 1 => {
+                self.count += 1;
+                if !world.time_is_sound {
+                    self.since_ms = (world.applied)().map_or(self.since_ms, Hlc::millis);
+                }
+            }
+            [Outcome::Reply(Reply::Integer(count))] if *count > self.count && self.may_be_forgotten(world) => *self = Once::default(),
             [Outcome::Reply(Reply::Error(error))] if !error.text().starts_with("STALE") => {}
             [Outcome::Reply(reply)] => return Err(format!("ONCE number {} of a counter gave {reply:?}", self.count + 1)),
             _ => {}
