@@ -1,12 +1,14 @@
 //! Does what was decided. The only writer to Kubernetes, and the only one who gives orders.
 
+mod orders;
+
 use crate::{
     access,
     certificates::{self, Entries},
     context::Context,
     decision::{Act, CertificateStep},
     error::Error,
-    limits::{EVENT_NOTE_BYTES_MAX, NODE_DEADLINE},
+    limits::EVENT_NOTE_BYTES_MAX,
     names::{FIELD_MANAGER, Names},
     resources,
     seen::Seen,
@@ -23,7 +25,6 @@ use k8s_openapi::{
         networking::v1::NetworkPolicy,
     },
     apimachinery::pkg::apis::meta::v1::ObjectMeta,
-    jiff::Timestamp,
 };
 use kube::{
     Api, Resource, ResourceExt,
@@ -32,20 +33,18 @@ use kube::{
     runtime::events::{Event, EventType, Recorder},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use std::fmt::Debug;
+use std::{collections::BTreeSet, fmt::Debug};
 use strata_base::ShardId;
 use strata_crds::{ErrorClass, KVBackup, KVCluster, KVClusterStatus, Size};
-use strata_node_api::{Answer, OrderKind};
+use strata_node_api::Answer;
 
 /// Does all acts in their order. What the API server rejects keeps nothing else from being done. Persisting that fails ends the pass at once, since the
 /// status says what was persisted. An order that is refused or lost fails nothing: orders of one plan do not depend on each other, and the next plan is
 /// made from what became of them.
 pub async fn act(context: &Context, seen: &Seen, acts: &[Act]) -> Result<Outcome, Error> {
-    let mut outcome = Outcome::default();
-    // A node that lets an order time out gets no more in this pass, since the status waits for all of them.
-    let mut hanging = Vec::new();
-    for act in acts {
-        match act {
+    let (mut outcome, mut hanging) = (Outcome::default(), BTreeSet::new());
+    for run in acts.chunk_by(|one, next| matches!((one, next), (Act::Order { .. }, Act::Order { .. }))) {
+        match &run[0] {
             Act::Certificates(step) => outcome.note("the cluster's certificates", change_certificates(context, seen, *step).await),
             Act::ClientAccess => outcome.note("the Secrets of the client ports", write_access(context, seen).await),
             Act::Apply(object) => outcome.note(&subject(object), apply(context, seen, object).await),
@@ -54,15 +53,8 @@ pub async fn act(context: &Context, seen: &Seen, acts: &[Act]) -> Result<Outcome
             Act::Release { claim } => outcome.note(&format!("PersistentVolumeClaim {claim}"), release(context, seen, claim).await),
             Act::Discard { pod } => outcome.note(&format!("Pod {pod}"), discard(context, seen, pod).await),
             Act::Persist(state) => persist(context, seen, state).await?,
-            Act::Order { pod, .. } if hanging.contains(&pod) => {}
-            Act::Order { pod, order, reason } => {
-                let deadline = Timestamp::now() + NODE_DEADLINE;
-                let given = give(seen, pod, order, reason).await;
-                hanging.extend((Timestamp::now() >= deadline).then_some(pod));
-                if let (Ok(()), OrderKind::TransferLeader { shard, .. }) = (&given, &order.order) {
-                    outcome.transferred.push(*shard);
-                }
-                given.unwrap_or_else(|error| tracing::warn!(%error, reason, "order failed"));
+            Act::Order { .. } => {
+                outcome.transferred.extend(orders::give_all(run, &mut hanging, |pod, order, reason| give(seen, pod, order, reason)).await)
             }
             Act::Restart { pod } => outcome.note(&format!("Pod {pod}"), restart(context, seen, pod).await),
         }

@@ -155,7 +155,7 @@ impl Operators {
             PassStep::Report { node } => self.take_report(cx, cluster, process, node),
             PassStep::Decide => self.decide(cx, cluster, requests, process),
             PassStep::Act => self.do_next_act(cx, cluster, connections, process),
-            PassStep::Unanswered { ticket } => self.go_on_after(cx, process, ticket),
+            PassStep::Unanswered { ticket } => self.give_up(cx, process, ticket),
             PassStep::End => {}
         }
     }

@@ -176,6 +176,8 @@ impl Operators {
         let (ticket, trouble) = (self.next_ticket, self.trouble);
         let Some(pass) = &mut at.pass else { return };
         pass.asked = Some(ticket);
+        // The real operator asks all nodes at once, so those that do not answer cost it one deadline together.
+        let patience = if pass.has_waited { 50 * MILLI } else { NODE_DEADLINE.as_micros() as u64 };
         let uid = pass.cluster.metadata.uid.clone().unwrap_or_default();
         let Some(node) = pods(&pass.cluster).iter().position(|known| known == pod) else { return };
         if let Err(sentence) = self.checker.note_order(&uid, &identity, &order) {
@@ -192,7 +194,7 @@ impl Operators {
             // A request that was given up arrives all the same.
             cx.queue.after(later, Action::Order { node, life, order: Box::new(order), ticket });
         }
-        self.step_after(cx, process, NODE_DEADLINE.as_micros() as u64, PassStep::Unanswered { ticket });
+        self.step_after(cx, process, patience, PassStep::Unanswered { ticket });
     }
 
     /// An order reaches its node, if anything does.
@@ -224,7 +226,16 @@ impl Operators {
         self.go_on_after(cx, process, ticket);
     }
 
-    pub(super) fn go_on_after(&mut self, cx: &mut Context, process: u64, ticket: u64) {
+    /// The deadline of an order has come.
+    pub(super) fn give_up(&mut self, cx: &mut Context, process: u64, ticket: u64) {
+        if let Some(pass) = self.pass_of(process).filter(|pass| pass.asked == Some(ticket)) {
+            pass.has_waited = true;
+            cx.tell(format!("operator {process} gets no answer to an order"));
+        }
+        self.go_on_after(cx, process, ticket);
+    }
+
+    fn go_on_after(&mut self, cx: &mut Context, process: u64, ticket: u64) {
         let is_awaited = self.pass_of(process).is_some_and(|pass| pass.asked.take_if(|asked| *asked == ticket).is_some());
         if is_awaited {
             self.next_act(cx, process);

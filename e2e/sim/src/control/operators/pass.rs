@@ -48,6 +48,8 @@ pub(crate) struct Pass {
     pub(super) is_at_rest: bool,
     /// The order whose answer it waits for.
     pub(super) asked: Option<u64>,
+    /// Whether it has waited in vain for an answer.
+    pub(super) has_waited: bool,
 }
 
 /// A pod as a pass saw it.
@@ -103,6 +105,7 @@ impl Pass {
             has_failed: false,
             is_at_rest: false,
             asked: None,
+            has_waited: false,
         }
     }
 }
