@@ -14,7 +14,7 @@ RELEASE := e2e/cached cargo build --release --locked $(PROGRAMS:%=--package %)
 # For programs that generate load.
 OPTIMISED := $(BUILD) --config e2e/bench/optimised.toml
 # The benchmarks that run on Kubernetes.
-LAB_ROWS := many_clusters old_archive scale_out set_lab_p16_plain split_lab
+LAB_ROWS := many_clusters old_archive scale_out set_lab_p16_plain skew split_lab
 
 # The variables on the command line.
 GIVEN := $(foreach name,$(.VARIABLES),$(if $(filter command,$(origin $(name))),$(name)))
@@ -107,7 +107,7 @@ scenario: ## Scenarios over real processes, by parts of their names: `make scena
 sim: ## Seeds of the simulation: `make sim SEEDS=1000`, from `SEED_BASE=…` on; `SEED=…` tells one, `SCHEDULE=FILE` plays a kept one, `OPERATORS=1` has operators in all
 	@e2e/needs build go
 	$(BUILD) --bin strata-sim
-	@exec "$(CARGO_TARGET_DIR)/debug/strata-sim" $(if $(SCHEDULE),replay "$(SCHEDULE)",$(if $(SEED),tell --seed "$(SEED)" $(if $(OPERATORS),--operators),run $(if $(OPERATORS),--operators) $(if $(SLABS),--slabs) $(if $(TRANSACTIONS),--transactions) --seeds $(or $(SEEDS),100) $(if $(SEED_BASE),--seed-base "$(SEED_BASE)")))
+	@exec "$(CARGO_TARGET_DIR)/debug/strata-sim" $(if $(SCHEDULE),replay "$(SCHEDULE)",$(if $(SEED),tell --seed "$(SEED)" $(if $(OPERATORS),--operators),run $(if $(OPERATORS),--operators) $(if $(SLABS),--slabs) $(if $(TRANSACTIONS),--transactions) $(if $(LOAD_MOVES),--load-moves) --seeds $(or $(SEEDS),100) $(if $(SEED_BASE),--seed-base "$(SEED_BASE)")))
 
 .PHONY: trials
 trials: ## Repeat the scenarios in which processes crash, with fresh seeds: `make trials TRIALS=6`, or `ONLY=restore` for others

@@ -45,7 +45,8 @@ enum Way {
 #[derive(Clone, Debug)]
 pub struct Routes {
     seeds: Arc<Endpoints>,
-    count: u32,
+    /// The keys that follow their leaders.
+    keys: Arc<[u32]>,
     nodes: Vec<(String, Vec<u32>)>,
     way: Way,
 }
@@ -53,6 +54,11 @@ pub struct Routes {
 impl Routes {
     /// Asks for the slots, and deals keys 0 to `count` out.
     pub async fn ask(seeds: Arc<Endpoints>, count: u32) -> Result<Routes, Failure> {
+        Routes::of_keys(seeds, (0..count).collect()).await
+    }
+
+    /// Likewise with these keys.
+    pub async fn of_keys(seeds: Arc<Endpoints>, keys: Arc<[u32]>) -> Result<Routes, Failure> {
         let leaders = wait::until(ROUTES_DEADLINE, "CLUSTER SLOTS names a leader of every slot", async || {
             let mut connection = Connection::connect(&seeds.cluster[0], Some(REPLY_DEADLINE)).await?;
             let slots = connection.call("CLUSTER SLOTS").await.map_err(|failure| failure.to_string())?;
@@ -60,28 +66,28 @@ impl Routes {
         })
         .await?;
         let mut nodes: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
-        for key in 0..count {
+        for key in keys.iter().copied() {
             nodes.entry(&leaders[usize::from(slot_of(&key_name(key)))]).or_default().push(key);
         }
         let nodes = nodes.into_iter().map(|(node, keys)| (node.to_owned(), keys)).collect();
-        Ok(Routes { seeds, count, nodes, way: Way::Leader })
+        Ok(Routes { seeds, keys, nodes, way: Way::Leader })
     }
 
     /// Keys 0 to `count` on every node, for reads that replicas answer, too.
     pub fn to_replicas(seeds: Arc<Endpoints>, count: u32) -> Routes {
         let nodes = seeds.cluster.iter().map(|node| (node.clone(), (0..count).collect())).collect();
-        Routes { seeds, count, nodes, way: Way::Replicas }
+        Routes { seeds, keys: Arc::default(), nodes, way: Way::Replicas }
     }
 
     /// Keys 0 to `count` on every node, for clients that know nothing of shards.
     pub fn plain(seeds: Arc<Endpoints>, count: u32) -> Routes {
         let nodes = seeds.plain.iter().map(|node| (node.clone(), (0..count).collect())).collect();
-        Routes { seeds, count, nodes, way: Way::Plain }
+        Routes { seeds, keys: Arc::default(), nodes, way: Way::Plain }
     }
 
     /// The same keys, where they are now.
     pub async fn again(&self) -> Result<Routes, Failure> {
-        if self.way == Way::Leader { Routes::ask(self.seeds.clone(), self.count).await } else { Ok(self.clone()) }
+        if self.way == Way::Leader { Routes::of_keys(self.seeds.clone(), self.keys.clone()).await } else { Ok(self.clone()) }
     }
 
     /// Whether connections are to say that replicas may answer them.

@@ -11,9 +11,10 @@ pub mod many_clusters;
 pub mod old_archive;
 pub mod plain_port;
 pub mod scale_out;
+pub mod skew;
 
 /// The rows that run on the lab.
-pub(crate) const ROWS: [&str; 5] = [splits::ON_LAB, plain_port::NAME, many_clusters::NAME, scale_out::NAME, old_archive::NAME];
+pub(crate) const ROWS: [&str; 6] = [splits::ON_LAB, plain_port::NAME, many_clusters::NAME, scale_out::NAME, old_archive::NAME, skew::NAME];
 
 /// Outside: brings up a lab that goes with this process, and has the row measured within it.
 pub(crate) async fn raise(wish: &Wish, row: &str) -> Result<(), Failure> {
@@ -38,6 +39,9 @@ pub async fn measure(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
     }
     if wish.has(splits::ON_LAB) {
         return splits::on_lab(wish, lab).await;
+    }
+    if wish.has(skew::NAME) {
+        return skew::measure(wish, lab).await;
     }
     if wish.has(many_clusters::NAME) {
         return many_clusters::measure(lab).await;

@@ -3,7 +3,7 @@
 use super::{
     archive::{slabs, tiering, worst_day},
     commands::{collections, consumers, families, keyrange, queue, rivals, transactions, wear},
-    lab::{self, many_clusters, old_archive, plain_port, scale_out},
+    lab::{self, many_clusters, old_archive, plain_port, scale_out, skew},
     node::{crowd, scrub, traces, write_path},
     replication::{changes, outrun, splits},
 };
@@ -104,6 +104,10 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
         &["at most 256 MiB, and 5 s from an edit to the Service", "under 1 request a second to the API server for each idle cluster"],
     ),
     (scale_out::NAME, &["at most 1.5x the time of a plain copy, and 1.1x the minimum of moves"]),
+    (
+        skew::NAME,
+        &["a busy shard splits, and a hot key gets HotSlot instead", "1.5x the reads of a hot node within 15 minutes, then no move"],
+    ),
     (old_archive::NAME, &["Ready in at most 1.5x the time of a young archive"]),
 ];
 
