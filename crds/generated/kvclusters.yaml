@@ -243,6 +243,9 @@ spec:
                         minimum: 1.0
                         type: integer
                     type: object
+                  load:
+                    description: 'Whether leaders move away from a busy node to nodes that have less to do. The number of leaders on a node may then differ by more than `leaders.tolerance`. A change applies without a restart. Default: false.'
+                    type: boolean
                   rate:
                     default: 100Mi
                     description: 'Maximum rate, in bytes per second, at which each node copies replicas to other nodes. The value must be at least 1M. Uploads of checkpoints and backups count against the same limit. A lower rate disturbs clients less; a higher rate replaces lost replicas sooner. A change applies at once, without a restart. Default: 100Mi.'
@@ -3093,6 +3096,9 @@ spec:
                     x-kubernetes-validations:
                     - message: 'split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)$')
+                  byLoad:
+                    description: 'Whether a shard is split when it has been too busy for one shard loop, or for one node, for ten minutes. Default: false.'
+                    type: boolean
                   minShards:
                     description: 'The shard with the most slots is split until the table has this many shards. A cluster has at most 512 in all its tables together. Lowering the number changes nothing. Default: not set.'
                     format: int32
@@ -3306,6 +3312,9 @@ spec:
                           x-kubernetes-validations:
                           - message: 'split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi'
                             rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)$')
+                        byLoad:
+                          description: 'Whether a shard is split when it has been too busy for one shard loop, or for one node, for ten minutes. Default: false.'
+                          type: boolean
                         minShards:
                           description: 'The shard with the most slots is split until the table has this many shards. A cluster has at most 512 in all its tables together. Lowering the number changes nothing. Default: not set.'
                           format: int32
@@ -3645,7 +3654,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`. The condition `ReplicasSpread` appears, with the status False, only while one machine holds a quorum of a replicated shard. Likewise, `ScriptRightsStated` appears only while a declared user's right to run scripts depends on the feature level.
+                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`. The condition `ReplicasSpread` appears, with the status False, only while one machine holds a quorum of a replicated shard. Likewise, `ScriptRightsStated` appears only while a declared user's right to run scripts depends on the feature level, and `LoadSpread` only while a table with `split.byLoad` has a shard that is too busy and does not split, as for the reason `HotSlot`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
