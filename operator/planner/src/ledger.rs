@@ -197,15 +197,18 @@ impl<'a> Ledger<'a> {
         Some(Shift { giver: gauge(shard.leading()?)?, receiver: gauge(to)?, work: kind.work(shard) })
     }
 
-    /// Enters a transfer.
+    /// Enters a transfer, also where only one of its nodes reports its load.
     pub(crate) fn transfer(&mut self, shard: &ShardView, to: &MemberView) {
         for kind in Kind::ALL {
-            let Some(shift) = self.shift(kind, shard, to) else { continue };
-            let giver = Gauge { work: [0, 1].map(|average| shift.giver_after(average)), ..shift.giver };
-            let gained = [0, 1].map(|average| shift.receiver.gained[average] + shift.giver.cost(shift.work, average));
-            let receiver = Gauge { work: [0, 1].map(|average| shift.receiver_after(average)), gained, ..shift.receiver };
-            self.gauges.extend(shard.leading().and_then(|leader| kind.of(leader)).map(|resource| (resource, giver)));
-            self.gauges.extend(kind.of(to).map(|resource| (resource, receiver)));
+            let (work, mut cost) = (kind.work(shard), Figures::default());
+            if let Some(giver) = shard.leading().and_then(|leader| self.gauges.get_mut(&kind.of(leader)?)) {
+                cost = [0, 1].map(|average| giver.cost(work, average));
+                giver.work = [0, 1].map(|average| giver.work[average].saturating_sub(work[average]));
+            }
+            if let Some(receiver) = kind.of(to).and_then(|resource| self.gauges.get_mut(&resource)) {
+                receiver.work = [0, 1].map(|average| receiver.work[average] + work[average]);
+                receiver.gained = [0, 1].map(|average| receiver.gained[average] + cost[average]);
+            }
         }
     }
 

@@ -84,8 +84,12 @@ fn replay(view: &View, policy: &Policy, transfers: &[Transfer], average: Average
             if transfer.relieves.is_none() && is_felt && is_used && !counts_alone(view, policy, transfer) {
                 verdict.hold(Rule::CountsSpareLoad, 10 * gets <= 11 * keeps, transfer.step);
             }
-            now.extend([(giver, keeps), (receiver, gets)]);
         }
+        // One of the two may not say which loop it uses.
+        for giver in places(transfer.from) {
+            now.insert(giver, sum(&now, giver).saturating_sub(work(transfer.shard, giver, average)));
+        }
+        places(transfer.to).into_iter().for_each(|place| *now.entry(place).or_default() += work(transfer.shard, place, average));
     }
     for giver in transfers.iter().filter_map(|transfer| transfer.relieves).collect::<BTreeSet<Place>>() {
         let (had, at) = (sum(&before, giver), format!("the transfers from {}", giver.0));
