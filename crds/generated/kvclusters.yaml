@@ -3097,7 +3097,7 @@ spec:
                     - message: 'split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi'
                       rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)$')
                   byLoad:
-                    description: 'Whether a shard is split when it has been too busy for one shard loop, or for one node, for ten minutes. Default: false.'
+                    description: 'Whether a shard is split when it is too busy for one shard loop or one node, in both its one-minute and its ten-minute average. Default: false.'
                     type: boolean
                   minShards:
                     description: 'The shard with the most slots is split until the table has this many shards. A cluster has at most 512 in all its tables together. Lowering the number changes nothing. Default: not set.'
@@ -3313,7 +3313,7 @@ spec:
                           - message: 'split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi'
                             rule: self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)$')
                         byLoad:
-                          description: 'Whether a shard is split when it has been too busy for one shard loop, or for one node, for ten minutes. Default: false.'
+                          description: 'Whether a shard is split when it is too busy for one shard loop or one node, in both its one-minute and its ten-minute average. Default: false.'
                           type: boolean
                         minShards:
                           description: 'The shard with the most slots is split until the table has this many shards. A cluster has at most 512 in all its tables together. Lowering the number changes nothing. Default: not set.'

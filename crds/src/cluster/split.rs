@@ -21,7 +21,8 @@ pub struct SplitPolicy {
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]*(Mi|Gi|Ti|Pi|M|G|T|P)$')")
         .message("split.aboveSize is not a size: write a whole number above zero with a unit, such as 20Gi"))]
     pub above_size: Option<Size>,
-    /// Whether a shard is split when it has been too busy for one shard loop, or for one node, for ten minutes. Default: false.
+    /// Whether a shard is split when it is too busy for one shard loop or one node, in both its one-minute and its ten-minute average.
+    /// Default: false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_load: bool,
 }

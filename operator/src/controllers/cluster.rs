@@ -102,11 +102,16 @@ async fn carry_out(context: &Context, seen: &Seen, mut decision: Decision, is_wr
 /// Tells of each move by load that a node accepted. No later pass knows of it, so it does not wait for the status, whose write may fail.
 async fn tell_load_moves(context: &Context, seen: &Seen, decision: &Decision, outcome: &act::Outcome) {
     const REASON: &str = "LeaderMovedByLoad";
-    for message in outcome.transferred.iter().filter_map(|shard| decision.load_moves.get(shard)) {
+    let tell = async |message: &String| {
         tracing::info!(cluster = decide::subject(&seen.observation), reason = REASON, message);
         let told = act::tell(context, seen, EventType::Normal, REASON.to_owned(), message.clone()).await;
         told.unwrap_or_else(|error| tracing::warn!(%error, "cannot publish an event"));
+    };
+    let mut told = Vec::new();
+    for message in outcome.transferred.iter().filter_map(|shard| decision.load_moves.get(shard)) {
+        told.push(tell(message));
     }
+    futures_util::future::join_all(told).await;
 }
 
 /// Adds to the status what the API server rejected. It is tried again at every pass, and logged once.
