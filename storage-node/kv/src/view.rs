@@ -100,6 +100,8 @@ pub struct View<'a> {
     pub(crate) locks: side::Locks,
     access: held::Access<'a>,
     hot_keys: Option<&'a dyn load::HotKeys>,
+    /// A meta key that this step of a transaction across shards has held or written.
+    step_key: Option<Bytes>,
     notes: notes::Notes,
     markers: rows::Markers,
     passed: wanted::Passed,
@@ -170,6 +172,7 @@ impl<'a> View<'a> {
             locks: side::Locks::default(),
             access: held::Access::default(),
             hot_keys: None,
+            step_key: None,
             notes: notes::Notes::default(),
             markers: rows::Markers::default(),
             passed: wanted::Passed::default(),

@@ -68,6 +68,20 @@ fn hot_keys_are_found_in_all_shards_and_stay_out_of_reports() -> Result<(), Fail
     })
 }
 
+#[test]
+fn keys_that_only_transactions_across_shards_use_are_found() -> Result<(), Failure> {
+    play("keys_that_only_transactions_across_shards_use_are_found", Options::three_nodes(4), async |scene| {
+        crate::transactions::found(&scene.cluster).await?;
+        let mut client = Connection::open(scene.cluster.ports(0).plain).await?;
+        client.run(&["MULTI", "INCR a", "INCR b", "EXEC"].repeat(600)).await?;
+        let top = client.call("TOPKEYS").await?;
+        let mut names: Vec<String> = top.items().iter().map(|key| key.items()[0].to_string()).collect();
+        names.sort();
+        assert_eq!(names, ["a", "b"], "{top}");
+        Ok(())
+    })
+}
+
 async fn hot_keys_of(scene: &Scene, node: usize) -> Result<Vec<HotKey>, Failure> {
     let mut command = Command::new(node_binary()?);
     command.args(["hot-keys", "--server-name", "localhost", "--config"]).arg(scene.cluster.config(node));

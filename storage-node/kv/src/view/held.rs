@@ -3,6 +3,7 @@
 use super::{
     View,
     holds::{Draft, Hold, HoldChange, Holds, NO_HOLDS, Permit, Stage},
+    load::client_key,
     staging::Staging,
 };
 use crate::{
@@ -180,6 +181,7 @@ impl<'a> View<'a> {
     fn take_effects(&mut self) -> (Vec<Effect>, Vec<Publication>) {
         self.settle_counts();
         let (taken, ids) = ((std::mem::take(&mut self.effects), std::mem::take(&mut self.told)), self.ids);
+        self.step_key = self.last.take().map(|(key, _)| key);
         self.undo();
         self.ids = ids;
         taken
@@ -189,6 +191,7 @@ impl<'a> View<'a> {
     pub(crate) fn write_reserved(&mut self, effects: impl IntoIterator<Item = Effect>, told: impl IntoIterator<Item = Publication>) {
         self.last = None;
         for effect in effects {
+            self.step_key = self.step_key.take().or_else(|| record_of(&effect).filter(|key| client_key(key).is_some()).cloned());
             self.overlay.record(&effect);
             self.effects.push(effect);
         }

@@ -53,6 +53,11 @@ impl<'a> View<'a> {
 
     /// The key that the command has read last. A script or a step of a transaction may use keys that its call does not name.
     pub fn last_key(&self) -> Option<&[u8]> {
-        record::user_key(&self.last.as_ref()?.0)
+        self.step_key.iter().chain(self.last.iter().map(|(key, _)| key)).find_map(|key| client_key(key))
     }
+}
+
+/// None for the rows that Strata keeps among the meta keys for itself, such as intents.
+pub(super) fn client_key(meta_key: &[u8]) -> Option<&[u8]> {
+    record::user_key(meta_key).filter(|_| record::database(meta_key).is_some_and(|database| database < record::DATABASES))
 }

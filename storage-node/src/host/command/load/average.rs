@@ -19,8 +19,7 @@ impl Fading {
     }
 
     fn per_second(self) -> u64 {
-        // The cast makes 0 of no amount in no time.
-        (self.amount / self.seconds).round() as u64
+        if self.seconds > 0.0 { (self.amount / self.seconds).round() as u64 } else { 0 }
     }
 }
 
@@ -58,7 +57,9 @@ mod tests {
     fn a_steady_rate_is_right_at_once_and_a_change_arrives_by_the_time_constants() {
         let mut averages = MovingAverages::default();
         assert_eq!(averages.per_second(), Averages::default());
-        averages.add(5_000.0, 5.0);
+        averages.add(1_000.0, 0.0);
+        assert_eq!(averages.per_second(), Averages::default());
+        averages.add(4_000.0, 5.0);
         assert_eq!(averages.per_second(), Averages { one_minute: 1_000, ten_minutes: 1_000 });
         (0..7_200).for_each(|_| averages.add(1_000.0, 1.0));
         (0..60).for_each(|_| averages.add(0.0, 1.0));

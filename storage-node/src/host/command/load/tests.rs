@@ -40,7 +40,7 @@ impl Leader {
                 let (room, mut overlay) = (ReplyRoom::default(), Overlay::default());
                 let thread = if call.spec.is_write() { Thread::ShardLoop } else { Thread::Other };
                 let meter = Meter::new(&self.tablet, &room, Metering::Read).counting(Some(&self.counter), thread);
-                let facts = Facts { random: self.rng.u64(..), ..Facts::default() };
+                let facts = Facts { random: self.rng.u64(..), slots: SlotRange::ONE, ..Facts::default() };
                 drop(meter.evaluate(&call, &mut meter.view(&mut overlay, Hlc::from_millis(1), facts)));
             }
             self.now_ms += 1_000;
@@ -58,12 +58,13 @@ fn assert_near(found: u64, expected: u64) {
 #[test]
 fn samples_add_up_to_the_work_of_reads_and_writes() {
     let reads = Leader::new().run(20, 10_000, |rng| format!("GET {}", rng.u32(..)));
-    assert_near(reads.work.one_minute, 10_000 * 5);
+    // An absent key is also looked for among the cold rows.
+    assert_near(reads.work.one_minute, 10_000 * 6);
     assert_near(reads.lower_half_percent.into(), 50);
     assert_eq!((reads.loop_work.one_minute, reads.led_millis), (0, 20_000));
     assert!(reads.hottest_slot.is_some_and(|slot| slot.percent <= 1), "{reads:?}");
     let writes = Leader::new().run(20, 5_000, |rng| format!("SET {} value", rng.u32(..)));
-    assert_near(writes.work.ten_minutes, 5_000 * 13);
+    assert_near(writes.work.ten_minutes, 5_000 * 15);
     assert_eq!(writes.loop_work, writes.work);
 }
 

@@ -116,7 +116,7 @@ impl Connection {
     /// Executes what was gathered since MULTI.
     async fn execute(&mut self, mut execution: Execution) -> Reply {
         const NEEDS_ALL_KEYS: ErrorReply = ErrorReply::fixed(
-            "ERR KEYS, SCAN, DBSIZE, RANDOMKEY and FLUSHALL cannot be part of a transaction in a cluster of several shards; nothing was executed",
+            "ERR KEYS, SCAN, DBSIZE, RANDOMKEY, TOPKEYS and FLUSHALL cannot be part of a transaction in a cluster of several shards; nothing was executed",
         );
         if execution.needs_libraries() {
             match self.libraries().await {
