@@ -48,7 +48,9 @@ impl<'a> View<'a> {
 
     /// What the command has done so far.
     pub fn cost(&self) -> Cost {
-        Cost { effects: self.effects.len(), effect_bytes: self.effect_bytes, script_steps: self.script_steps }
+        // Lua counts instructions by hundreds, from wherever the thread's last script has ended. A simulation, which has no clock for scripts, must repeat.
+        let script_steps = if self.facts.script_clock.is_some() { self.script_steps } else { 0 };
+        Cost { effects: self.effects.len(), effect_bytes: self.effect_bytes, script_steps }
     }
 
     /// The key that the command has read last. A script or a step of a transaction may use keys that its call does not name.

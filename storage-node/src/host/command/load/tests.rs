@@ -25,11 +25,18 @@ struct Leader {
     tablet: Tablet,
     rng: fastrand::Rng,
     now_ms: u64,
+    script_clock: Option<strata_kv::command::scripting::CpuClock>,
 }
 
 impl Leader {
     fn new() -> Leader {
-        Leader { counter: LoadCounter::new(SlotRange::ALL, 0), tablet: Tablet(Ok(())), rng: fastrand::Rng::with_seed(7), now_ms: 0 }
+        Leader {
+            counter: LoadCounter::new(SlotRange::ALL, 0),
+            tablet: Tablet(Ok(())),
+            rng: fastrand::Rng::with_seed(7),
+            now_ms: 0,
+            script_clock: None,
+        }
     }
 
     /// Evaluates so many commands in each of so many seconds: writes on the loop, and reads beside it.
@@ -40,7 +47,7 @@ impl Leader {
                 let (room, mut overlay) = (ReplyRoom::default(), Overlay::default());
                 let thread = if call.spec.is_write() { Thread::ShardLoop } else { Thread::Other };
                 let meter = Meter::new(&self.tablet, &room, Metering::Read).counting(Some(&self.counter), thread);
-                let facts = Facts { random: self.rng.u64(..), slots: SlotRange::ONE, ..Facts::default() };
+                let facts = Facts { random: self.rng.u64(..), slots: SlotRange::ONE, script_clock: self.script_clock, ..Facts::default() };
                 drop(meter.evaluate(&call, &mut meter.view(&mut overlay, Hlc::from_millis(1), facts)));
             }
             self.now_ms += 1_000;
@@ -74,6 +81,15 @@ fn a_heavy_command_counts_every_time_and_once() {
     let value = "v".repeat(1 << 20);
     assert_near(leader.run(3, 1, |_| format!("SET large {value}")).work.one_minute / 1_000, 2);
     assert_eq!(leader.counter.hottest(1).into_iter().map(|key| (key.name, key.commands)).collect::<Vec<_>>(), [("large".into(), 1)]);
+}
+
+#[test]
+fn steps_of_scripts_are_work_except_in_simulations_which_must_repeat() {
+    let work = |script_clock| {
+        Leader { script_clock, ..Leader::new() }.run(2, 1_000, |_| "EVAL for\ti=1,10000\tdo\tend 0".to_owned()).work.one_minute
+    };
+    assert!(work(Some(|| std::time::Duration::ZERO)) > 100_000);
+    assert!(work(None) < 10_000);
 }
 
 #[test]
