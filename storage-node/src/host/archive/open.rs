@@ -111,8 +111,9 @@ impl Archiver {
             when_full: self.settings.when_full,
         };
         match &mut self.open {
-            // Another claim for the same document: the take-over begins anew, what was archived stays.
-            Some(open) if open.claim.document == claim.document => {
+            // Another claim for the same archive: the take-over begins anew, what was archived stays. An operator that has lost its state may
+            // write another first document just before the real one is published. A process that forgot its uploads would take them for a twin's.
+            Some(open) if open.claim.document == claim.document || (open.is_registered && open.first.incarnation == first.incarnation) => {
                 open.claim = claim;
                 open.publication.begin_anew();
                 // The new claim may have to watch this cluster's own heartbeat.
