@@ -30,6 +30,7 @@ mod scale;
 mod schedules;
 mod serving;
 mod setbacks;
+mod several_disks;
 mod splits;
 mod standby;
 mod tables;
@@ -75,6 +76,7 @@ const STORIES: &[&str] = &[
     "a_lost_authority_cuts_nobody_off",
     "passwords_and_certificates_rotate_without_a_refused_connection",
     "machines_are_drained_in_turn_with_their_disks",
+    "the_pods_of_a_machine_are_drained_together",
     "a_cluster_is_upgraded_under_load",
     "nodes_are_added_and_removed_under_load",
     "the_replication_factor_changes_under_load",
@@ -133,6 +135,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
             access::passwords_and_certificates_rotate_without_a_refused_connection(world).await
         }
         "machines_are_drained_in_turn_with_their_disks" => drains::machines_are_drained_in_turn_with_their_disks(world).await,
+        "the_pods_of_a_machine_are_drained_together" => several_disks::the_pods_of_a_machine_are_drained_together(world).await,
         "the_replication_factor_changes_under_load" => scale::the_replication_factor_changes_under_load(world).await,
         "nodes_are_added_and_removed_under_load" => scale::nodes_are_added_and_removed_under_load(world).await,
         "a_cluster_is_deleted_and_adopts_its_surviving_volumes" => {

@@ -76,6 +76,8 @@ pub enum Command {
     },
     /// Make a standby table the primary, and its primary a standby. Nothing is lost, unless you force it.
     Promote(Promote),
+    /// Cordon a machine and delete all its storage nodes together, unless a quorum needs them. Covers all namespaces.
+    Drain(Drain),
     /// Prepare a restore.
     #[command(subcommand)]
     Restore(Restore),
@@ -107,6 +109,18 @@ pub struct Promote {
     #[arg(long, value_name = "FILE")]
     pub from_kubeconfig: Option<String>,
     /// How long to wait, such as 90s or 2h.
+    #[arg(long, default_value = "2m", value_parser = duration)]
+    pub timeout: Duration,
+}
+
+#[derive(Args)]
+pub struct Drain {
+    /// Name of the Kubernetes node.
+    pub machine: String,
+    /// Check the quorums and your rights, and change nothing.
+    #[arg(long)]
+    pub dry_run: bool,
+    /// How long to wait for the pods to end, such as 90s or 2h.
     #[arg(long, default_value = "2m", value_parser = duration)]
     pub timeout: Duration,
 }

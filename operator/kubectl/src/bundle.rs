@@ -3,7 +3,7 @@
 use crate::{
     Result,
     arguments::Target,
-    kubectl::{Kubectl, name},
+    kubectl::{Kubectl, name, namespace},
     limits::{CALLS_MAX, LOG_LINES_MAX},
     redact,
     terminal::progress_bar,
@@ -96,6 +96,6 @@ async fn fetch(part: &Part<'_>, cluster: &KVCluster) -> Result<String> {
                 .run(&["logs", pod, "--container", container, &format!("--tail={LOG_LINES_MAX}"), &format!("--previous={is_previous}")])
                 .await
         }
-        Part::Page { kubectl, pod, path } => kubectl.page(cluster, pod, path).await,
+        Part::Page { kubectl, pod, path } => kubectl.page(namespace(cluster), pod, path).await,
     }
 }

@@ -3,8 +3,8 @@
 use crate::{
     Result,
     arguments::{Arguments, Command, Logs, Restore, Target},
-    bundle, jobs,
-    kubectl::{Kubectl, from_json, name},
+    bundle, drain, jobs,
+    kubectl::{Kubectl, from_json, name, namespace},
     limits::CALLS_MAX,
     promote,
     terminal::{Format, note, print},
@@ -41,6 +41,7 @@ pub async fn run(Arguments { command, kubectl, output }: Arguments) -> Result<()
         Command::Recover { target, confirm, .. } if confirm.is_empty() => output.render(&Recovery::of(kubectl.cluster(&target).await?)),
         Command::Recover { target, confirm, deadline } => output.render(&jobs::recover(&kubectl, &target, &confirm, &deadline).await?),
         Command::Promote(arguments) => output.render(&promote::run(&kubectl, &arguments).await?),
+        Command::Drain(arguments) => output.render(&drain::run(&kubectl, &arguments).await?),
         Command::Restore(Restore::Plan(plan)) => output.render(&jobs::plan(&kubectl, &plan).await?),
         Command::Logs(Logs::Bundle { target, to, operator_namespace }) => {
             output.render(&bundle::collect(&kubectl, &target, &to, operator_namespace).await?)
@@ -87,7 +88,7 @@ async fn show_top(kubectl: &Kubectl, target: &Target, interval: Duration, watch:
 
 /// Reads a page of every node's status port.
 async fn ask_nodes<T>(kubectl: &Kubectl, cluster: &KVCluster, path: &str, read: impl Fn(&str) -> Result<T>) -> Result<Nodes<T>> {
-    ask_pods(cluster, "get pods/proxy", async |pod: &str| read(&kubectl.page(cluster, pod, path).await?)).await
+    ask_pods(cluster, "get pods/proxy", async |pod: &str| read(&kubectl.page(namespace(cluster), pod, path).await?)).await
 }
 
 /// Asks every node, which needs a right in Kubernetes. One that does not answer is a warning; if none does, that is an error.

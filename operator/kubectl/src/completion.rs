@@ -3,6 +3,7 @@
 use crate::{
     Result,
     arguments::Arguments,
+    drain,
     kubectl::{Kubectl, name},
     limits::COMPLETION_DEADLINE,
     terminal::print,
@@ -19,13 +20,13 @@ pub async fn run(words: &[String]) -> Result<()> {
     let (last, before) = words.split_last().map_or(("", words), |(last, before)| (last, before));
     let all = match candidates(before, last) {
         Some(known) => known,
-        None => clusters(before).await.unwrap_or_default(),
+        None => names(before).await.unwrap_or_default(),
     };
     let lines: String = all.into_iter().filter(|word| word.starts_with(last)).map(|word| word + "\n").collect();
     print(&(lines + NO_FILES)).map(drop)
 }
 
-/// What may follow some words; none if that is the name of a cluster.
+/// What may follow some words; none if that is the name of a cluster or of a machine.
 fn candidates(before: &[String], last: &str) -> Option<Vec<String>> {
     let mut root = Arguments::command();
     root.build();
@@ -45,10 +46,17 @@ fn candidates(before: &[String], last: &str) -> Option<Vec<String>> {
     }
 }
 
-async fn clusters(before: &[String]) -> Option<Vec<String>> {
-    let matches = Arguments::command().no_binary_name(true).try_get_matches_from(before).ok()?;
-    let all = tokio::time::timeout(COMPLETION_DEADLINE, Kubectl::from_arg_matches(&matches).ok()?.clusters()).await.ok()?.ok()?;
-    Some(all.iter().map(|cluster| name(cluster).to_owned()).collect())
+async fn names(before: &[String]) -> Option<Vec<String>> {
+    // The name that is being typed may be required.
+    let matches = Arguments::command().no_binary_name(true).ignore_errors(true).try_get_matches_from(before).ok()?;
+    let kubectl = Kubectl::from_arg_matches(&matches).ok()?;
+    let names = async {
+        match matches.subcommand_name() {
+            Some("drain") => Some(drain::machines(&kubectl).await.ok()?.into_keys().collect()),
+            _ => Some(kubectl.clusters().await.ok()?.iter().map(|cluster| name(cluster).to_owned()).collect()),
+        }
+    };
+    tokio::time::timeout(COMPLETION_DEADLINE, names).await.ok()?
 }
 
 #[cfg(test)]

@@ -46,8 +46,8 @@ impl Kubectl {
     }
 
     /// A page of a node's status port.
-    pub async fn page(&self, cluster: &KVCluster, pod: &str, path: &str) -> Result<String> {
-        let url = format!("/api/v1/namespaces/{}/pods/{pod}:{STATUS_PORT}/proxy{path}", namespace(cluster));
+    pub async fn page(&self, namespace: &str, pod: &str, path: &str) -> Result<String> {
+        let url = format!("/api/v1/namespaces/{namespace}/pods/{pod}:{STATUS_PORT}/proxy{path}");
         self.call(&["get", "--raw", &url], None, NODE_DEADLINE).await
     }
 

@@ -8,7 +8,7 @@ pub const CALL_DEADLINE: Duration = Duration::from_secs(120);
 /// How long a node may take to answer; then it is shown without figures.
 pub const NODE_DEADLINE: Duration = Duration::from_secs(10);
 
-/// How long completion waits for the names of clusters; then it offers none.
+/// How long completion waits for the names of clusters or machines; then it offers none.
 pub const COMPLETION_DEADLINE: Duration = Duration::from_secs(3);
 
 /// Calls of kubectl that run at once; others wait.
@@ -25,3 +25,12 @@ pub const LOG_LINES_MAX: usize = 50_000;
 
 /// Maximum lag at which a switchover demotes the primary, in seconds; above it, the command waits. Writes pause until the lag is gone.
 pub const SWITCHOVER_LAG_SECONDS_MAX: i64 = 3;
+
+/// Maximum number of checks, one [`POLL`] apart, before a drain is refused. A shard whose leader has just changed fails one.
+pub const DRAIN_CHECKS_MAX: usize = 3;
+
+/// Maximum number of shards that a refused drain names for one cause; the others are counted.
+pub const SHARDS_NAMED_MAX: usize = 16;
+
+/// Maximum number of machines that are offered for a mistyped name; with more, none is.
+pub const MACHINES_NAMED_MAX: usize = 10;

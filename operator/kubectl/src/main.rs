@@ -1,4 +1,4 @@
-//! `kubectl strata`: shows clusters, makes backups, plans restores, promotes standbys and collects logs.
+//! `kubectl strata`: shows clusters, makes backups, plans restores, promotes standbys, drains machines and collects logs.
 //!
 //! ```text
 //! arguments ─► commands, jobs, bundle ─► kubectl ─► API server ─► resources; by its proxy, the status port of each pod
@@ -7,6 +7,7 @@
 //!
 //! - Every request is a call of `kubectl`, so logins and proxies work exactly as they do there.
 //! - It reads no Secret and gives no order to a node. It creates only KVBackups, and KVRestores of mode Plan.
+//! - Only `drain` changes machines and deletes pods, and only it looks at all namespaces.
 //! - Only `top --keys` runs a program in pods, and only it asks for the names of keys.
 //! - Results go to standard output; warnings and progress go to standard error.
 
@@ -14,6 +15,7 @@ mod arguments;
 mod bundle;
 mod commands;
 mod completion;
+mod drain;
 mod jobs;
 mod kubectl;
 mod limits;

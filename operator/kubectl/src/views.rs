@@ -1,6 +1,7 @@
 //! What commands print. Pure: a view is plain data, which is its JSON, and a function from that to text.
 
 pub mod busiest;
+pub mod drain;
 pub mod jobs;
 pub mod promotion;
 pub mod recovery;
