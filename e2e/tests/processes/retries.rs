@@ -125,6 +125,40 @@ fn plain_clients_see_no_error_while_leaders_die() -> Result<(), Failure> {
 }
 
 #[test]
+fn no_large_job_is_lost_while_leaders_die() -> Result<(), Failure> {
+    play("no_large_job_is_lost_while_leaders_die", Options::three_nodes(6), async |scene| {
+        let cluster = &mut scene.cluster;
+        cluster.bootstrap().await?;
+        cluster.raise_level().await?;
+        let (port, total, is_over) = (cluster.ports(0).plain, Cell::new(0), Cell::new(false));
+        let work = async |number: usize| {
+            let (mut client, queue) = (Connection::open(port).await?, format!("queue:{number}"));
+            let pop = [format!("BRPOP {queue} 0"), format!("RPOP {queue}"), format!("EVAL return(redis.call('rpop',KEYS[1])) 1 {queue}")];
+            while !is_over.get() {
+                let job = format!("{}{}", total.get(), "j".repeat(100_000));
+                client.expect(&format!("LPUSH {queue} {job}"), "1").await?;
+                let reply = client.call(&pop[number % pop.len()]).await?;
+                let popped = reply.items().last().unwrap_or(&reply).to_string();
+                Failure::unless(popped == job, || format!("{} gave {popped:.200}", pop[number % pop.len()]))?;
+                total.update(|total| total + 1);
+            }
+            Ok(())
+        };
+        let trouble = async {
+            for death in 1..=2 * scale() {
+                until_counted(&total, total.get() + 100).await?;
+                kill_leader(cluster, 1 + death % 2, false).await?;
+            }
+            is_over.set(true);
+            Ok::<_, Failure>(())
+        };
+        tokio::try_join!(try_join_all((0..24).map(work)), trouble)?;
+        say(format!("each of {} jobs of 100 kB came back once", total.get()));
+        Ok(())
+    })
+}
+
+#[test]
 fn once_counts_once_while_nodes_die_shards_split_and_connections_break() -> Result<(), Failure> {
     play("once_counts_once_while_nodes_die_shards_split_and_connections_break", Options::three_nodes(3), async |scene| {
         let cluster = &mut scene.cluster;

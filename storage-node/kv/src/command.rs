@@ -8,7 +8,7 @@
 use crate::{
     ErrorReply, Failure, ReadError, Reply, View,
     command::call::wrappers,
-    connection::{acl::Rights, cross_shard, session::ConnectionCommand},
+    connection::{acl::Rights, cross_shard, long_replies, session::ConnectionCommand},
     format::{cold::Wanted, record::Keyspace},
     limits,
     protocol::{error::shown, number, slot},
@@ -502,7 +502,7 @@ impl Call {
         if self.spans_shards {
             view.reach = Reach::SlotForNow;
         }
-        let result = match self.evaluate_part(view) {
+        let result = match self.evaluate_part(view).and_then(|reply| long_replies::store(&reply, view).map(|()| reply)) {
             Err(Failure::Reply(error)) if error == ErrorReply::TOO_MUCH_AT_ONCE && view.may_stage_elsewhere() => {
                 Err(ReadError::Long.into())
             }

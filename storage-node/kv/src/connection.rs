@@ -6,6 +6,7 @@ pub mod acl;
 pub mod changes;
 pub mod consumer;
 pub mod cross_shard;
+pub mod long_replies;
 pub mod pubsub;
 pub mod session;
 pub mod settings;

@@ -225,6 +225,9 @@ const _: () = assert!(BULK_BYTES_MAX < REQUEST_BYTES_MAX, "a request holds at le
 /// Maximum size of a reply that is kept for a retry, in bytes.
 pub const KEPT_REPLY_BYTES_MAX: usize = 64 << 10;
 
+/// Minimum time for which a shard stores the long reply to a forwarded write, in milliseconds. It stays up to twice as long.
+pub const STORED_REPLY_MILLIS: u64 = 60_000;
+
 /// How long ONCE remembers a client's last command in a slot, in milliseconds.
 pub const ONCE_MILLIS: u64 = 3_600_000;
 

@@ -98,6 +98,8 @@ pub struct View<'a> {
     pub(crate) rights: Option<Arc<dyn Permissions>>,
     pub(crate) reach: scripts::Reach<'a>,
     pub(crate) locks: side::Locks,
+    /// See [`Evaluation::has_stored_reply`].
+    pub(crate) has_stored_reply: bool,
     access: held::Access<'a>,
     hot_keys: Option<&'a dyn load::HotKeys>,
     /// A meta key that this step of a transaction across shards has held or written.
@@ -170,6 +172,7 @@ impl<'a> View<'a> {
             rights: None,
             reach: scripts::Reach::Slot,
             locks: side::Locks::default(),
+            has_stored_reply: false,
             access: held::Access::default(),
             hot_keys: None,
             step_key: None,
@@ -215,6 +218,7 @@ impl<'a> View<'a> {
             locked_until_ms: self.locks.awaited_until_ms,
             told,
             lookups,
+            has_stored_reply: self.has_stored_reply,
             holds: self.access.change,
         }
     }

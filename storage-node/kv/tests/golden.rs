@@ -195,8 +195,14 @@ impl Shard {
             ["steps", steps] => self.script_steps_max = steps.parse().expect("steps takes a number of instructions"),
             ["record", bytes] => {
                 let bytes = bytes.parse().expect("record takes a number of bytes");
-                self.layout =
-                    Layout { string_bytes_max: bytes, elements_bytes_max: bytes, chunk_bits: 2, edited_chunk_bits: 2, run_members_max: 4 };
+                self.layout = Layout {
+                    string_bytes_max: bytes,
+                    elements_bytes_max: bytes,
+                    chunk_bits: 2,
+                    edited_chunk_bits: 2,
+                    run_members_max: 4,
+                    ..Layout::default()
+                };
             }
             ["apply"] => {
                 self.proposed.drain(..).for_each(|effect| self.tablet.apply(&effect));

@@ -6,7 +6,12 @@
 use crate::host::{NotDone, Outcome};
 use std::ops::ControlFlow;
 use strata_base::planted::{Mistake, planted};
-use strata_kv::{RequestId, connection::cross_shard::StepKind};
+use strata_kv::{
+    Reply, RequestId,
+    command::Call,
+    connection::{cross_shard::StepKind, long_replies},
+    protocol::reply_codec,
+};
 
 /// What an attempt tells the leader of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,6 +91,12 @@ impl Attempts {
             Outcome::NotDone(why) if why != NotDone::Overtaken => ControlFlow::Continue(why),
             last => ControlFlow::Break(last),
         }
+    }
+
+    /// The call that reads the command's reply, if its mark has not kept it. `slot` is the one that the command went to.
+    pub fn stored_reply_call(&self, outcome: &Outcome, slot: u16) -> Option<Call> {
+        let is_lost = self.is_uncertain && matches!(outcome, Outcome::Reply(Reply::Error(error)) if *error == reply_codec::LOST);
+        self.id.filter(|_| is_lost).map(|id| long_replies::read_call(id, slot))
     }
 
     /// The outcome of a command whose last attempt was refused.

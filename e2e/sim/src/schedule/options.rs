@@ -101,6 +101,9 @@ pub struct Options {
     /// How many shards the default table gains by splits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub splits: Option<u16>,
+    /// How long the half of a split may take to count the keys of the other one, in microseconds. Operators order further splits meanwhile.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trim_micros: Option<u64>,
     /// Whether a majority of a shard is destroyed once the trouble is over, and operators recover it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub loses_quorum: bool,
@@ -409,6 +412,7 @@ impl Options {
             has_table: false,
             starts_at_newest_level: false,
             splits: None,
+            trim_micros: None,
             loses_quorum: false,
             loses_quorum_in_split: None,
             has_applications: false,
@@ -444,6 +448,7 @@ impl Options {
             chunk_bits: 2,
             edited_chunk_bits: 1,
             run_members_max: 8,
+            marked_reply_bytes_max: 100,
         };
         self.value_bytes.map_or_else(Layout::default, small)
     }

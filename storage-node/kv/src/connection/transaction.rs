@@ -16,7 +16,7 @@ use crate::{
     command::{self, Call, Further, Keys, Run, Spec, call::wrappers, scan, scripting, select},
     connection::{
         acl::Rights,
-        changes, consumer, cross_shard,
+        changes, consumer, cross_shard, long_replies,
         session::{Node, Port, Session},
         shared, watches,
     },
@@ -263,6 +263,7 @@ pub fn call_of(arguments: &[Bytes]) -> Option<Call> {
         &changes::READ,
         &consumer::READ_LOG,
         &scan::FROM_KEY,
+        &long_replies::READ,
     ];
     let spec = rows.into_iter().chain(cross_shard::rows()).find(|spec| arguments.first().is_some_and(|name| name == spec.name))?;
     Some(Call::new(spec, arguments.to_vec()))

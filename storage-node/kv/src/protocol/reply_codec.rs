@@ -46,10 +46,12 @@ pub fn keep(reply: &Reply) -> Bytes {
     if out.len() <= limits::KEPT_REPLY_BYTES_MAX { out.freeze() } else { Bytes::new() }
 }
 
+/// The reply to a retry whose own reply was not kept.
+pub const LOST: ErrorReply =
+    ErrorReply::fixed("REPLYLOST the command was executed once, but its reply was too large to keep: do not repeat it");
+
 /// The reply to a retry, from what [`keep`] gave.
 pub fn replay(kept: Bytes) -> Reply {
-    const LOST: ErrorReply =
-        ErrorReply::fixed("REPLYLOST the command was executed once, but its reply was too large to keep: do not repeat it");
     decode(kept).unwrap_or(Reply::Error(LOST))
 }
 

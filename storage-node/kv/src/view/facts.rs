@@ -6,7 +6,7 @@ use super::{
     scripts::{Allowance, Need, RunningScript, Shortage},
     staging::Staging,
 };
-use crate::{AllCounts, Effect, Reply, limits, protocol::publication::Publication};
+use crate::{AllCounts, Effect, Reply, RequestId, limits, protocol::publication::Publication};
 use bytes::Bytes;
 use std::sync::{Arc, atomic::AtomicBool};
 use strata_base::{FeatureLevel, Hlc, SlotRange, TableId};
@@ -23,6 +23,8 @@ pub struct Facts {
     pub slots: SlotRange,
     /// A number drawn by the host for this command; the only randomness there is.
     pub random: u64,
+    /// Set for a write that may be retried. Its reply is then [stored](crate::connection::long_replies) if it is long.
+    pub request: Option<RequestId>,
     /// The most bytes of effects that the command may have in one entry: [`limits::EFFECT_BYTES_MAX`], or less in simulations.
     pub effect_bytes_max: usize,
     /// Whether it may have more, in several entries.
@@ -71,11 +73,20 @@ pub struct Layout {
     pub edited_chunk_bits: u8,
     /// The most members of a run: a sorted set with more of them counts them by runs.
     pub run_members_max: u32,
+    /// Maximum size of a reply that is left to its retry mark, in bytes. Longer ones are [stored](crate::connection::long_replies).
+    pub marked_reply_bytes_max: usize,
 }
 
 impl Default for Layout {
     fn default() -> Layout {
-        Layout { string_bytes_max: 1 << 10, elements_bytes_max: 512, chunk_bits: 16, edited_chunk_bits: 14, run_members_max: 2_048 }
+        Layout {
+            string_bytes_max: 1 << 10,
+            elements_bytes_max: 512,
+            chunk_bits: 16,
+            edited_chunk_bits: 14,
+            run_members_max: 2_048,
+            marked_reply_bytes_max: 4 << 10,
+        }
     }
 }
 
@@ -86,6 +97,7 @@ impl Default for Facts {
             counts: AllCounts::default(),
             slots: SlotRange::ALL,
             random: 0,
+            request: None,
             effect_bytes_max: limits::EFFECT_BYTES_MAX,
             staging: Staging::Off,
             node: None,
@@ -126,6 +138,8 @@ pub struct Evaluation {
     pub told: Vec<Publication>,
     /// What it has looked up.
     pub lookups: Lookups,
+    /// Whether the effects [store the reply](crate::connection::long_replies), so that a retry mark need not keep it.
+    pub has_stored_reply: bool,
     /// What a request of a transaction across shards does to the leader's holds.
     pub holds: Option<Box<HoldChange>>,
 }

@@ -2,7 +2,7 @@
 
 use super::View;
 use crate::{
-    Effect, ErrorReply, Failure, Family, Read, ReadError,
+    Effect, ErrorReply, Failure, Family, Read, ReadError, RequestId,
     format::record::{self, Due, SideKind, SideRecord},
     protocol::number,
 };
@@ -61,6 +61,12 @@ impl View<'_> {
             self.locks.horizon_ms = None;
         }
         self.write(Effect::Put { family: Family::Meta, key, value: side.encode() })
+    }
+
+    /// The request that the command's reply may be stored for, the size above which it is, and the bytes that its entry has left.
+    pub(crate) fn reply_room(&self) -> Option<(RequestId, usize, usize)> {
+        let id = self.facts.request.filter(|_| !self.effects.is_empty() && self.facts.level >= FeatureLevel::TRANSACTIONS)?;
+        Some((id, self.facts.layout.marked_reply_bytes_max, self.facts.effect_bytes_max.saturating_sub(self.effect_bytes)))
     }
 
     /// Removes a side record that expires at this time.

@@ -285,7 +285,22 @@ impl Router {
     /// Goes on with the attempts of a call for one slot, and returns the client's reply.
     async fn retry_slot(&self, port: Port, (call, attempts): (&Call, &mut Attempts), slot: u16, deadline: Instant) -> Reply {
         let (shard, outcome) = self.try_slot(port, (call, attempts), slot, deadline).await;
+        if let Some(read) = attempts.stored_reply_call(&outcome, slot)
+            && let Some(reply) = Box::pin(self.read_stored_reply(&read, slot)).await
+        {
+            return reply;
+        }
         self.with_damage(shard, self.conclude(port, call, outcome).await)
+    }
+
+    /// None if the read fails. Its error would say that nothing was executed.
+    async fn read_stored_reply(&self, read: &Call, slot: u16) -> Option<Reply> {
+        // A client that is unblocked meanwhile still gets what was taken for it.
+        let router = Router { withdrawn: None, ..self.clone() };
+        match router.try_slot(Port::Plain, (read, &mut Attempts::new(None, false)), slot, command_deadline()).await.1 {
+            Outcome::Reply(Reply::Error(_)) | Outcome::NotDone(_) | Outcome::Unknown(_) => None,
+            Outcome::Reply(reply) => Some(reply),
+        }
     }
 
     /// The reply to a call whose attempts are over. A script that needs other slots begins anew, across shards.

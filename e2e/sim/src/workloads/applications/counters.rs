@@ -5,7 +5,7 @@ use super::{
     forwarding::Request,
 };
 use strata_base::Hlc;
-use strata_kv::{Reply, limits::ONCE_MILLIS};
+use strata_kv::{Reply, limits::ONCE_MILLIS, protocol::reply_codec};
 use strata_node::host::Outcome;
 
 /// A plain client. Its GETDEL often finds nothing, and then changes nothing.
@@ -55,6 +55,13 @@ impl Application for LongReplies {
         const SHORT: &str = "bitfield @ incrby i32 0 1";
         for outcome in &outcomes {
             match outcome {
+                Outcome::Reply(Reply::Error(error)) if *error == reply_codec::LOST => {
+                    // A stored reply expires after a minute, which passes here only when clocks jump.
+                    if world.time_is_sound {
+                        return Err(format!("increments gave {outcomes:?}, though no reply is too long to store"));
+                    }
+                    self.count += 1;
+                }
                 Outcome::NotDone(_) | Outcome::Reply(Reply::Error(_)) => {}
                 Outcome::Reply(Reply::Array(counts)) if counts.first() == Some(&Reply::Integer(self.count + 1)) => self.count += 1,
                 Outcome::Reply(_) => return Err(format!("increments gave {outcomes:?}, where {} was due", self.count + 1)),

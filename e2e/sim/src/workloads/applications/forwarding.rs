@@ -41,6 +41,8 @@ pub(crate) struct Pipeline {
 struct Step {
     call: Arc<Call>,
     attempts: Attempts,
+    /// Whether its write is done, and the call reads the stored reply.
+    reads_reply: bool,
     /// None if its reply will be lost.
     token: Option<Token>,
     outcome: Option<Outcome>,
@@ -51,6 +53,7 @@ pub(super) fn send(cx: &mut Context, cluster: &Cluster, id: RequestId, Request {
     let step = |(number, call): (u16, Call)| Step {
         attempts: Attempts::new(Some(RequestId { number, ..id }), call.spec.is_write()),
         call: call.into(),
+        reads_reply: false,
         token: None,
         outcome: None,
     };
@@ -116,8 +119,22 @@ impl Pipeline {
             }
             let is_passed = self.open.iter().any(|later| matches!(later.outcome, Some(Outcome::Reply(_))));
             match step.attempts.end(outcome) {
-                ControlFlow::Break(outcome) => self.done.push(outcome),
-                ControlFlow::Continue(why) if cx.now() >= self.deadline || (is_passed && !step.attempts.is_uncertain()) => {
+                ControlFlow::Break(outcome) => {
+                    let slot = step.call.slot().ok().flatten().unwrap_or_default();
+                    let Some(read) = step.attempts.stored_reply_call(&outcome, slot) else {
+                        self.done.push(outcome);
+                        continue;
+                    };
+                    self.open.push_front(Step { call: read.into(), attempts: Attempts::new(None, false), reads_reply: true, ..step });
+                    self.attempt(cx, cluster, 1);
+                    return None;
+                }
+                ControlFlow::Continue(_) if step.reads_reply && cx.now() >= self.deadline => {
+                    self.done.push(Outcome::Unknown("its stored reply was not read in time"));
+                }
+                ControlFlow::Continue(why)
+                    if cx.now() >= self.deadline || (is_passed && !step.attempts.is_uncertain() && !step.reads_reply) =>
+                {
                     self.done.push(step.attempts.give_up(why));
                 }
                 ControlFlow::Continue(_) => {

@@ -1,8 +1,9 @@
-//! Side records: locks, the replies that ONCE keeps, and a standby's ids of staged values. From feature level 5 on; the ids from level 6.
+//! Side records: locks, kept replies, and a standby's ids of staged values. From feature level 5 on; the ids from level 6, and `reply` from 12.
 //!
 //! ```text
 //! lock     key    16+database(1) slot(2) h(4) user-key      value  version(1)=1 expire_ms(8) token(8) owner
 //! once     key    32(1) slot(2) 00000000 user ' ' client    value  version(1)=1 expire_ms(8) sequence(8) reply
+//! reply    key    32(1) 0000 00000000 connection '.' place  value  version(1)=1 expire_ms(8) batch(8) reply
 //! staged   key    33(1) slot(2) 00000000 source's prefix     value  version(1)=1 expire_ms(8) id(8)
 //! horizon  key    ff 00 02 00000000 kind(1)                 value  time_ms(8)
 //! ```
@@ -23,7 +24,7 @@ const VERSION: u8 = 1;
 pub enum SideKind {
     /// A lock on a key.
     Lock = 16,
-    /// A client's last command in a slot.
+    /// A client's last command in a slot, or a connection's long reply.
     Once = 32,
     /// The id under which a standby gathers a staged value of its source.
     Staged = 33,

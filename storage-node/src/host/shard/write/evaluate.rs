@@ -22,6 +22,7 @@ use crate::{
     },
     limits,
 };
+use bytes::Bytes;
 use std::{ops::ControlFlow, sync::atomic::Ordering};
 use strata_base::{
     Hlc, ShardId,
@@ -231,7 +232,7 @@ impl<T> Replica<T> {
             }
             (Verdict::Evaluate, _) => {
                 let mut facts = cx.facts_on_loop(self, queued.random);
-                facts.shortage = refusals.shortage;
+                (facts.shortage, facts.request) = (refusals.shortage, queued.request());
                 Uses::tell(self.uses.as_ref(), hlc, &mut facts);
                 match self.evaluate_in_memory(cx, tablet, &queued, (hlc, facts)) {
                     Ok((reply, evaluation)) => self.conclude(cx, result, (hlc, queued, refusal.map_or(reply, Reply::Error)), evaluation),
@@ -396,7 +397,8 @@ impl<T> Replica<T> {
         }
         // The long reply of a script that only reads is not worth its place in the log.
         if let Some(tag) = tag.filter(|_| !is_idle || is_retry || reply.size() <= limits::IDLE_MARK_BYTES_MAX) {
-            let mark = Effect::Mark { id: tag.id, reply: reply_codec::keep(&reply) };
+            let mark =
+                Effect::Mark { id: tag.id, reply: if evaluation.has_stored_reply { Bytes::new() } else { reply_codec::keep(&reply) } };
             result.bytes += mark.size();
             result.marks.push(mark);
             self.writes.marks.propose(tag.id, hlc);

@@ -2,6 +2,7 @@
 //!
 //! Every replica fills its *window* from the entries that it applies, so a new leader knows what the old one did. The window is in memory only.
 //! It holds the last batch of each connection, since a connection that begins another one waits for nothing older.
+//! Long replies lie [in the tablet](strata_kv::connection::long_replies) instead.
 //!
 //! The absence of a mark is proof only above the window's *floor*. That is a time of sending, and no mark that the window lacks was sent later:
 //! - Eviction raises the floor to the evicted marks' own times.

@@ -185,7 +185,8 @@ impl<T> LoopContext<'_, T> {
             };
             let (count, until_ms) =
                 (replica.writes.queue.len().min(limits::PREFETCH_COMMANDS_MAX), self.env.now.monotonic_ms + limits::PREFETCH_JOB_MILLIS);
-            let mut calls = replica.writes.queue.iter().take(count).map(|queued| (queued.command.call.clone(), queued.random));
+            let mut calls =
+                replica.writes.queue.iter().take(count).map(|queued| (queued.command.call.clone(), queued.random, queued.request()));
             let per_job = count.div_ceil(limits::PREFETCH_JOBS_MAX);
             let job = |nth| Reads::Commands {
                 calls: calls.by_ref().take(per_job).collect(),

@@ -16,7 +16,7 @@ use crate::{
 use bytes::Bytes;
 use strata_base::planted::{Mistake, planted};
 use strata_kv::{
-    Reply, Round,
+    Reply, RequestId, Round,
     command::{Call, Run},
     connection::cross_shard,
     protocol::publication::Publication,
@@ -43,6 +43,11 @@ pub(crate) struct Queued<T> {
 impl<T> Queued<T> {
     pub(crate) fn new(command: Command<T>, deadline_ms: u64, random: u64) -> Queued<T> {
         Queued { command, deadline_ms, waiting_place: None, waiting_until_ms: None, woken_by: None, random, misses: 0, parked_place: None }
+    }
+
+    /// Its id, if a retry would need its reply. A step's reply is short, and the mark keeps it.
+    pub(super) fn request(&self) -> Option<RequestId> {
+        self.command.tag.filter(|_| !matches!(self.command.call.spec.run, Run::Step(_))).map(|tag| tag.id)
     }
 
     pub(super) fn woken(&self) -> Option<Position> {

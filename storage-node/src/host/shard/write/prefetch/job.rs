@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use strata_base::{Hlc, ShardId};
 use strata_engine::tablet::{ReadSet, Recorder, Tablet};
 use strata_kv::{
-    Facts, Failure, Family, Overlay, Read, ReadError, View, Visitor,
+    Facts, Failure, Family, Overlay, Read, ReadError, RequestId, View, Visitor,
     command::{Call, Run},
     upkeep::{expiry, tiering},
     view::holds::Holds,
@@ -28,9 +28,9 @@ pub(super) struct Address {
 
 /// The work whose records a job reads.
 pub(super) enum Reads {
-    /// Consecutive commands of the queue, each with its random number.
+    /// Consecutive commands of the queue, each with its [`Facts::random`] and [`Facts::request`].
     Commands {
-        calls: Vec<(Arc<Call>, u64)>,
+        calls: Vec<(Arc<Call>, u64, Option<RequestId>)>,
         /// The byte limit of the first call, if it is the one that the queue waits for.
         head_bytes: Option<usize>,
         /// When to stop reading for any other call, in monotonic milliseconds. The time in the readers' queue counts, so overload sheds work.
@@ -112,13 +112,13 @@ impl PrefetchJob {
     fn run_commands(
         &self,
         recorder: &Recorder<'_>,
-        calls: &[(Arc<Call>, u64)],
+        calls: &[(Arc<Call>, u64, Option<RequestId>)],
         mut head_bytes: Option<usize>,
         (is_wanted, is_in_time): (&dyn Fn() -> bool, &dyn Fn() -> bool),
     ) {
         let (head_reader, reader) = (While::new(recorder, is_wanted), While::new(recorder, is_in_time));
         let (mut overlay, mut hlc) = (Overlay::default(), self.hlc);
-        for (call, random) in calls {
+        for (call, random, request) in calls {
             let bytes_max = head_bytes.unwrap_or(self.bytes_max);
             recorder.set_limit(bytes_max);
             let reader = if head_bytes.take().is_some() { &head_reader } else { &reader };
@@ -129,7 +129,7 @@ impl PrefetchJob {
             let records_max = 1 + if call.spec.is_write() { limits::WRITE_RECORDS_AT_ONCE } else { limits::RECORDS_AT_ONCE };
             // A reply can be far larger than its records: MGET may repeat a key, and a string may be sparse.
             let budget = ReadBudget::new(reader, records_max).keeping(bytes_max.max(limits::PREFETCH_BYTES_MIN).saturating_mul(2));
-            let facts = Facts { random: *random, is_prefetch: true, ..self.facts };
+            let facts = Facts { random: *random, request: *request, is_prefetch: true, ..self.facts };
             let mut view = View::with_facts(&budget, &mut overlay, hlc, facts);
             // Only a step needs the holds. Any other command will find its keys released.
             if matches!(call.spec.run, Run::Step(_)) {
