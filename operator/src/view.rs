@@ -101,6 +101,7 @@ fn reporting(seen: &Observation, report: &Report, place: &Place) -> NodeView {
         heard_age_millis: heard_age(seen, report.store),
         is_evicted: report.evicted_millis > 0,
         is_clock_off: report.problems.iter().any(|problem| problem.class == ProblemClass::ClockSkew),
+        is_disk_slow: report.disk.sheds_leaders,
         // Where all nodes have just started, as in a new cluster, clients reach none better than another.
         awaits_dns: is_within_dns_delay(seen, report) && !seen.reports.values().all(|other| is_within_dns_delay(seen, other)),
         replicas: report.shards.iter().map(|shard| shard.shard).collect(),
@@ -143,6 +144,7 @@ fn unreported(seen: &Observation, life: &Life, store: StoreId) -> NodeView {
         heard_age_millis: heard_age(seen, store),
         is_evicted: false,
         is_clock_off: false,
+        is_disk_slow: false,
         awaits_dns: false,
         replicas: BTreeSet::new(),
         load: None,

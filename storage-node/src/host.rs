@@ -42,9 +42,11 @@ pub use event_log::{HostEvent, InTerm};
 pub use files::{FilesDone, FilesWork, ReplayError, count_foreign, digest, pack, replay, seal, supply_file, take_census};
 pub use machine::{Machine, MachineId, ReportPart};
 pub use mail::{Mail, Mailbox};
-pub use peer_message::{Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, PeerMessage, SyncGossip};
+pub use peer_message::{
+    DiskGossip, Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, PeerMessage, SyncGossip,
+};
 pub use placement::Placement;
-pub use settings::{HostSettings, Stores, TierSettings};
+pub use settings::{HostSettings, SlowDiskTimes, Stores, TierSettings};
 pub use shard::{
     ChangeContext, Departure, DiskRead, DiskReadDone, DiskReadReturn, FIRST_GENERATION, Grant, Leased, LogRead, Made, Making, PrefetchJob,
     Prefetched, ReadLease, ReadValue, Recovery, TermHistory, merge_appends, opened, request_of, unreadable,

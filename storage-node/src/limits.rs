@@ -381,6 +381,18 @@ pub const SLOW_SYNC_MICROS: u64 = 500_000;
 /// Ticks between two warnings of a slow disk.
 pub const SLOW_SYNC_TICKS: u64 = 200;
 
+/// A sync that has run this long makes its disk slow at once, in milliseconds.
+pub const STALLED_SYNC_MILLIS: u64 = 2_000;
+
+/// A disk is suspect while its syncs take longer than this on average, in microseconds, and [`SUSPECT_SYNC_FACTOR`] times those of its peers.
+pub const SUSPECT_SYNC_MICROS: u64 = 50_000;
+
+/// See [`SUSPECT_SYNC_MICROS`].
+pub const SUSPECT_SYNC_FACTOR: u64 = 5;
+
+/// Minimum number of syncs before a suspect disk is slow. One long sync lifts the average for about half as many.
+pub const SUSPECT_SYNCS_MIN: u64 = 32;
+
 /// Ticks after which a member that keeps up has on disk what was committed: more than a check of the quorum, during which nobody counts as heard.
 pub const LAG_TICKS_MAX: u64 = 20;
 

@@ -10,6 +10,7 @@ mod rollbacks;
 mod scaling;
 mod setbacks;
 mod settle;
+pub(crate) mod slow_disks;
 mod total_loss;
 mod twins;
 
@@ -71,6 +72,7 @@ fn play(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
     let scales = run.faults.iter().any(|timed| matches!(timed.fault, Fault::Operator(OperatorFault::Scale { .. })));
     let faults_end = if scales { scaling::play(sim, faults_end)? } else { faults_end };
     let faults_end = hot_node::play(sim, faults_end)?;
+    let faults_end = slow_disks::play(sim, faults_end)?;
 
     settle::read_back(sim, faults_end)?;
     settle::converge(sim, faults_end)?;

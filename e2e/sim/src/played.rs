@@ -78,6 +78,8 @@ pub struct Counts {
     pub operator_passes: u64,
     /// Transfers of leaders that they decided on for load.
     pub load_moves: u64,
+    /// Leaders that were seen to leave a slow disk.
+    pub shed_leaders: u64,
     /// Requests of applications that ended.
     pub application_requests: u64,
     /// Their writes that were refused for want of memory.

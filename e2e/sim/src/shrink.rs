@@ -179,7 +179,7 @@ impl<P: FnMut(&Run) -> Option<Violation>, E: Fn(&Shrunk) -> bool> Search<P, E> {
 
     /// Nothing special that is not needed.
     fn plainer_options(&mut self) {
-        let changes: [fn(&mut Run); 23] = [
+        let changes: [fn(&mut Run); 25] = [
             |run| run.options.disaster = None,
             |run| run.options.operator = None,
             |run| run.options.operator = run.options.operator.map(|_| OperatorTrouble::default()),
@@ -196,6 +196,8 @@ impl<P: FnMut(&Run) -> Option<Violation>, E: Fn(&Shrunk) -> bool> Search<P, E> {
             |run| run.options.part_bytes = None,
             |run| run.options.slabs = None,
             |run| run.options.load_moves = None,
+            |run| run.options.times_syncs = false,
+            |run| run.options.trim_micros = None,
             |run| run.options.has_transactions = false,
             |run| run.options.cold_after_millis = None,
             |run| run.options.retention_millis = None,

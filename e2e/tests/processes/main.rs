@@ -46,6 +46,7 @@ mod retries;
 mod scripts;
 mod serving;
 mod siege;
+mod slow_disks;
 mod sockets;
 mod splits;
 mod staged_writes;

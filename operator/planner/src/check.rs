@@ -440,6 +440,7 @@ fn may_lead(node: &NodeView, policy: &Policy) -> bool {
         && reports(node, policy)
         && !node.is_evicted
         && !node.is_clock_off
+        && !node.is_disk_slow
         && !node.awaits_dns
         && !node.is_leaving
 }

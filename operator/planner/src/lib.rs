@@ -42,6 +42,7 @@
 //!     heard_age_millis: u64::MAX,
 //!     is_evicted: false,
 //!     is_clock_off: false,
+//!     is_disk_slow: false,
 //!     awaits_dns: false,
 //!     is_leaving: false,
 //!     silent_millis: 0,

@@ -49,6 +49,8 @@ pub struct NodeView {
     pub is_evicted: bool,
     /// Whether its clock is off, so that it gives away whatever it leads.
     pub is_clock_off: bool,
+    /// Whether it does so because its disk is slow, and most others are not.
+    pub is_disk_slow: bool,
     /// Whether it gets no leaders yet, because clients may still resolve its name to an old address.
     pub awaits_dns: bool,
     /// Whether it is to leave the cluster: it gets no replicas, and those that it has go elsewhere.
@@ -184,9 +186,9 @@ impl View {
         self.nodes.get(&store).is_some_and(|node| node.state == NodeState::Member && node.is_fresh(policy))
     }
 
-    /// Whether a node may be given leaders: able, known to DNS, here to stay, not ordered to lead nothing, and with a clock that lets it keep them.
+    /// Whether a node may be given leaders: able, known to DNS, here to stay, not ordered to lead nothing, and with a clock and a disk that let it keep them.
     pub fn may_lead(&self, store: StoreId, policy: &Policy) -> bool {
-        let may = |node: &NodeView| !node.is_evicted && !node.is_clock_off && !node.awaits_dns && !node.is_leaving;
+        let may = |node: &NodeView| !node.is_evicted && !node.is_clock_off && !node.is_disk_slow && !node.awaits_dns && !node.is_leaving;
         self.is_able(store, policy) && self.nodes.get(&store).is_some_and(may)
     }
 

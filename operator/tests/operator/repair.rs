@@ -12,7 +12,7 @@ use strata_base::{Hlc, IncarnationId, PeerId, StoreId};
 use strata_crds::{BootstrapPolicy, ErrorClass, KVClusterStatus};
 use strata_node_api::{Heard, Member, NodeState, OrderKind, Report, ScrubReport, ShardRole};
 use strata_operator::{
-    decide::{REPLICAS_SPREAD, decide, is_news, question, unobserved},
+    decide::{DISKS_FAST, REPLICAS_SPREAD, decide, is_news, question, unobserved},
     decision::Act,
     observation::{Observation, Stranded},
 };
@@ -343,6 +343,22 @@ fn no_full_restore_stops_a_shard_that_has_a_quorum_whatever_factor_is_declared()
         (0..3).for_each(|_| drop(ready_after(&mut seen, 10)));
         assert_eq!(irreversible(&seen), "");
         assert!(said(&seen, ErrorClass::ShardsLost).contains("would stop the other shards"));
+    }
+}
+
+#[test]
+fn a_slow_volume_is_named_and_its_node_gets_no_leaders() {
+    let mut seen = seen_after(RUNNING);
+    for (is_slow, sheds_leaders) in [(true, true), (true, false), (false, false)] {
+        let report = seen.reports.get_mut("orders-b-0").expect("it reports");
+        (report.disk.is_slow, report.disk.sheds_leaders) = (is_slow, sheds_leaders);
+        let store = report.store;
+        assert_eq!(ready_after(&mut seen, 0), "True Serving");
+        let named = decide(&seen).status.conditions.into_iter().find(|one| one.type_ == DISKS_FAST);
+        assert_eq!(named.map(|one| one.message.starts_with("the volume data-orders-b-0 is slow")), is_slow.then_some(true));
+        let life = strata_operator::life::Life::last_known(&seen).expect("it runs");
+        let view = strata_operator::view::view(&seen, &life, Default::default(), Vec::new());
+        assert_eq!(view.may_lead(store, &Default::default()), !sheds_leaders);
     }
 }
 

@@ -359,6 +359,8 @@ mistakes! {
     CountsUndoLoad = "counts-undo-load",
     /// A node whose load is unknown counts as idle.
     UnknownIsIdle = "unknown-is-idle",
+    /// A node with a slow disk gives its leaders to another such node.
+    GivesWayToSlow = "gives-way-to-slow",
 }
 
 #[cfg(feature = "planted")]

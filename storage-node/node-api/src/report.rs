@@ -262,6 +262,12 @@ pub struct DiskReport {
     pub fsyncs: u64,
     /// What the log holds on disk, in bytes.
     pub log_bytes: u64,
+    /// Whether a sync has stalled of late, or syncs have taken far longer than those of its peers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_slow: bool,
+    /// Whether the node therefore gives away whatever it leads. It does not if most disks are slow.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sheds_leaders: bool,
 }
 
 /// What a replica is at this moment.

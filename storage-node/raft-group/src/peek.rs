@@ -15,6 +15,11 @@ pub fn is_append(bytes: &Bytes) -> bool {
     kind(bytes) == Some(MessageType::MsgAppend)
 }
 
+/// Whether it answers a heartbeat.
+pub fn is_heartbeat_response(bytes: &Bytes) -> bool {
+    kind(bytes) == Some(MessageType::MsgHeartbeatResponse)
+}
+
 /// Whether it tells its receiver to take over leadership.
 pub fn is_transfer(bytes: &Bytes) -> bool {
     kind(bytes) == Some(MessageType::MsgTimeoutNow)

@@ -414,6 +414,7 @@ fn start_host(
         record_cache_bytes: sizes.record_cache_bytes(),
         unarchived_entries_max: sizes.memory_bytes / limits::MEMORY_BYTES_PER_UNARCHIVED_ENTRY,
         disk_reserve_bytes: config.limits.disk_reserve_bytes,
+        slow_disk: Default::default(),
         leases: config.raft.leases,
         pledge_millis: limits::PLEDGE_MILLIS,
         staleness_millis: staleness_millis(config),

@@ -10,6 +10,7 @@ mod orders;
 mod quarantine;
 mod readiness;
 mod report;
+mod slow_disk;
 mod splits;
 mod tables;
 mod time;
@@ -35,6 +36,7 @@ pub(crate) struct Control {
     /// Whether connections have older routes.
     routes_changed: bool,
     agreed_catalog: AgreedCatalog,
+    disks: slow_disk::Disks,
     history: SyncHistory,
     /// Whether the log has an older history.
     history_changed: bool,
@@ -53,13 +55,14 @@ pub(crate) struct Control {
 impl Control {
     pub(super) fn new(state: NodeState, history: SyncHistory) -> Control {
         let mail_ticks = state.placement.machines().filter(|id| *id != MachineId::Control).map(|id| (id, 0)).collect();
-        let (leases, follower_leases, agreed_catalog) = Default::default();
+        let (leases, follower_leases, agreed_catalog, disks) = Default::default();
         Control {
             state,
             leases,
             follower_leases,
             routes_changed: true,
             agreed_catalog,
+            disks,
             history,
             history_changed: false,
             is_log_overdue: false,

@@ -64,6 +64,8 @@ pub(crate) struct NodeState {
     /// How many bytes a second may be copied to other nodes and to the bucket; none before an order says so.
     pub(super) copy_bytes_per_second: Option<u64>,
     pub(super) disk: DiskReport,
+    /// The peers whose disks are slow, or hardly faster than this node's slow one.
+    pub(super) slow_peers: BTreeSet<StoreId>,
     /// [`Common::written_bytes`] when the disk was measured.
     pub(super) written_at_look: u64,
     /// [`Common::proposed_bytes`] when the disk was measured.
@@ -127,6 +129,7 @@ impl NodeState {
             usage: vec![Usage::default(); settings.loops],
             copy_bytes_per_second: None,
             disk: DiskReport { reserve_bytes: settings.disk_reserve_bytes, ..DiskReport::default() },
+            slow_peers: BTreeSet::new(),
             written_at_look: 0,
             proposed_at_look: 0,
             raised_log_bound_bytes: 0,

@@ -77,6 +77,8 @@ pub enum PeerMessage {
         led: Vec<Led>,
         /// How far the logs of both nodes are.
         syncs: SyncGossip,
+        /// How fast the sender's disk is.
+        disk: DiskGossip,
     },
     /// The sender leads these shards in these terms, as far as it knows: are the named voters still there?
     Confirm {
@@ -222,6 +224,15 @@ pub struct SyncGossip {
     pub sender: Option<SyncPoint>,
     /// Of the receiver's log.
     pub receiver: Option<SyncPoint>,
+}
+
+/// What a node tells its peers of its disk. That of an older build is the default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskGossip {
+    /// How long a sync of its log takes, the running one included, in microseconds; none if it has not synced of late.
+    pub sync_micros: Option<u64>,
+    /// Whether it takes its disk for slow.
+    pub is_slow: bool,
 }
 
 /// A replica that is not sound repeats this to the other members, and a sound leader answers with its own.

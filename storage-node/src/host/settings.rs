@@ -33,6 +33,8 @@ pub struct HostSettings {
     pub unarchived_entries_max: u64,
     /// Below this much free disk, writes that grow data are refused, in bytes.
     pub disk_reserve_bytes: u64,
+    /// How long it takes to judge the disk: the default, or less, so that small runs reach it.
+    pub slow_disk: SlowDiskTimes,
     /// Whether this node, where it leads and was just confirmed, answers reads by itself.
     pub leases: bool,
     /// How long whoever confirms a leader helps nobody else to lead, in milliseconds; the same on all nodes.
@@ -68,6 +70,21 @@ impl HostSettings {
     /// The bucket that the node archives to. A scratch copy has a bucket, and no archive.
     pub(crate) fn archive(&self) -> Option<&TierSettings> {
         self.tier.as_ref().filter(|tier| !tier.read_only)
+    }
+}
+
+/// When a disk counts as slow, and when no more.
+#[derive(Clone, Copy, Debug)]
+pub struct SlowDiskTimes {
+    /// How long its syncs must take far more time than those of the peers, in milliseconds.
+    pub suspect_millis: u64,
+    /// How long it stays slow after the last sign of that, in milliseconds.
+    pub recovery_millis: u64,
+}
+
+impl Default for SlowDiskTimes {
+    fn default() -> SlowDiskTimes {
+        SlowDiskTimes { suspect_millis: 30_000, recovery_millis: 600_000 }
     }
 }
 

@@ -46,6 +46,7 @@ pub(super) fn settings() -> HostSettings {
         log_bytes: 1 << 20,
         unarchived_entries_max: u64::MAX,
         disk_reserve_bytes: 0,
+        slow_disk: Default::default(),
         leases: true,
         pledge_millis: 400,
         staleness_millis: 0,

@@ -63,6 +63,8 @@ pub(crate) struct Node {
     pub(crate) stalled_until: u64,
     /// Until when its disk is slow, in microseconds.
     pub(crate) slow_until: u64,
+    /// When the current write of its log began.
+    pub(crate) write_begun_at: u64,
     /// Until when its disk is full but for the reserve, in microseconds.
     pub(crate) full_until: u64,
     /// Where its next append fails: how long its process is gone then, in microseconds.
@@ -96,6 +98,7 @@ impl Node {
             skew_ms: 0,
             stalled_until: 0,
             slow_until: 0,
+            write_begun_at: 0,
             full_until: 0,
             next_append_fails: None,
             next_flush_fails: None,
@@ -152,6 +155,7 @@ impl Node {
             record_cache_bytes: options.record_cache_bytes.unwrap_or(0),
             unarchived_entries_max: u64::MAX,
             disk_reserve_bytes: DISK_RESERVE_BYTES,
+            slow_disk: crate::phases::slow_disks::TIMES,
             leases: options.leases,
             pledge_millis: options.pledge_millis,
             staleness_millis: if options.reads_followers { STALENESS_MILLIS } else { 0 },

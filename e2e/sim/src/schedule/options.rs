@@ -91,7 +91,10 @@ pub struct Options {
     /// How they move leaders by load, where they do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_moves: Option<LoadMoves>,
-    /// Whether they also keep a named table, which is replaced by loads where there is a bucket.
+    /// Whether nodes hear how long their syncs take, so that they find slow disks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub times_syncs: bool,
+    /// Whether operators also keep a named table, which is replaced by loads where there is a bucket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_table: bool,
     /// Whether the manifest declares no feature level, so that operators raise the new cluster to the newest one. Otherwise it declares level 1. Without
@@ -409,6 +412,7 @@ impl Options {
             reads_followers: false,
             operator: None,
             load_moves: None,
+            times_syncs: false,
             has_table: false,
             starts_at_newest_level: false,
             splits: None,

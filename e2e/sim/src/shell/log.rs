@@ -18,7 +18,7 @@ pub(super) fn begin_write(cx: &mut Context, cluster: &mut Cluster, node: usize) 
     if at.writing > 0 || at.writes.is_empty() {
         return;
     }
-    at.writing = at.writes.len();
+    (at.writing, at.write_begun_at) = (at.writes.len(), cx.now());
     let micros = if at.writes.iter().any(|(_, batch)| batch.sync) { 200..4 * MILLI } else { 10..100 };
     let latency = cluster.nodes[node].slowness(cx) * cx.rng.disks.u64(micros);
     cluster.nodes[node].schedule(cx, latency, Task::WriteLog);
@@ -46,6 +46,9 @@ fn end_write(cx: &mut Context, cluster: &mut Cluster, node: usize, is_lost: bool
     if batch.sync && !batch.replicas.is_empty() {
         at.disk.synced_at = cx.now();
         at.witness.sync(cx.now(), &mut at.disk.peer_syncs);
+        if cx.options.times_syncs {
+            at.arrive(cx, Event::Synced { micros: cx.now() - at.write_begun_at });
+        }
     }
     if !is_lost && let Err(error) = write_counted(&*at.disk.log, batch) {
         return cx.fail(Check::Host.says(error.to_string()));

@@ -102,6 +102,11 @@ fn operators_move_leaders_by_load() -> Result<(), Failure> {
 }
 
 #[test]
+fn leaders_leave_slow_disks() -> Result<(), Failure> {
+    check(without_bucket, |options| options.times_syncs && options.shards > 2 && !options.loses_quorum, |of| of.shed_leaders > 0)
+}
+
+#[test]
 fn operators_recover_a_lost_quorum() -> Result<(), Failure> {
     check(without_bucket, |options| options.loses_quorum, |of| of.recoveries > 0)
 }

@@ -31,6 +31,7 @@ pub fn node(zone: &str, state: NodeState) -> NodeView {
         heard_age_millis,
         is_evicted: false,
         is_clock_off: false,
+        is_disk_slow: false,
         awaits_dns: false,
         is_leaving: false,
         silent_millis: 0,

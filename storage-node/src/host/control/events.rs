@@ -64,6 +64,7 @@ impl Control {
             Event::Synced { micros } => {
                 // An exponential mean over about sixteen appends is steady enough for a report.
                 (disk.fsyncs, disk.fsync_micros) = (disk.fsyncs + 1, (disk.fsync_micros * 15 + micros) / 16);
+                self.disks.note_sync(disk.fsync_micros, cx.env.now.monotonic_ms, cx.env.settings.slow_disk);
                 return cx.env.note_sync(micros);
             }
             _ => unreachable!("the placement gives control no other event"),
@@ -74,7 +75,8 @@ impl Control {
     fn on_message<T>(&mut self, cx: &mut ControlContext<'_, T>, store: StoreId, message: PeerMessage) {
         match message {
             PeerMessage::Gossip { wall_ms, routes, .. } => self.on_gossip(cx, store, wall_ms, &routes),
-            PeerMessage::Standing { time_ms, led, syncs } => {
+            PeerMessage::Standing { time_ms, led, syncs, disk } => {
+                self.disks.hear(store, disk);
                 // Older builds gossip no syncs.
                 self.routes_changed |= self.state.routes.learn_build(store, syncs.sender.is_none());
                 self.on_sync_gossip(cx, store, syncs);
@@ -99,6 +101,7 @@ impl Control {
         self.state.tick = cx.env.tick;
         self.tick_time(cx);
         self.watch_silence();
+        self.watch_disks(cx);
         self.watch_readiness(cx);
         self.store_divergence(cx);
         self.watch_log_damage(cx);

@@ -28,7 +28,7 @@ impl Control {
             let gossip = PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects };
             cx.env.queue_message(store, gossip.of_archive(cx.archive.memory.epoch));
             let syncs = self.sync_gossip(cx, store);
-            cx.env.queue_message(store, PeerMessage::Standing { time_ms, led: led.clone(), syncs });
+            cx.env.queue_message(store, PeerMessage::Standing { time_ms, led: led.clone(), syncs, disk: self.disks.gossip() });
         }
     }
 

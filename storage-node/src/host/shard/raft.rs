@@ -37,6 +37,8 @@ pub(super) struct RaftState {
     in_flight: VecDeque<InFlight>,
     /// A commit index that will be written with the next append: losing it is harmless.
     lazy_hard_state: Option<HardState>,
+    /// The last term that is known to be on the disk.
+    durable_term: Option<u64>,
     /// Whether the log already knows of this replica.
     is_recorded: bool,
     /// Committed entries that wait for the tablet's disk, as they came.

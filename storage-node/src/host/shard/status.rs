@@ -58,6 +58,8 @@ pub(crate) struct Usage {
     pub(super) copy_log_bytes: u64,
     pub(super) copy_log_entries: usize,
     pub(super) longest_copy_log_bytes: u64,
+    /// For how long a loop has waited for the log without progress.
+    pub(crate) unsynced_ticks: u64,
 }
 
 impl Usage {
@@ -69,6 +71,7 @@ impl Usage {
             copy_log_bytes: self.copy_log_bytes + other.copy_log_bytes,
             copy_log_entries: self.copy_log_entries + other.copy_log_entries,
             longest_copy_log_bytes: self.longest_copy_log_bytes.max(other.longest_copy_log_bytes),
+            unsynced_ticks: self.unsynced_ticks.max(other.unsynced_ticks),
         }
     }
 }

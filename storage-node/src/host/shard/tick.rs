@@ -14,6 +14,7 @@ impl<T> ShardTurn<'_, T> {
     pub(super) fn on_tick(&mut self) {
         self.cx.env.begin_tick();
         let (tick, has_bucket) = (self.cx.env.tick, self.cx.env.settings.tier.is_some());
+        self.cx.shared.appends.tick();
         self.tick_replicas();
         memory::tick(self.replicas, &mut self.cx);
         repair::send_next(self);
@@ -78,7 +79,9 @@ impl<T> ShardTurn<'_, T> {
                 trim::begin_count(replica, &mut self.cx);
             }
             if replica.stopped.is_none() && (gives_way || replica.raft.is_stuck()) {
-                replica.give_way(&mut self.cx);
+                replica.give_way(&self.cx);
+            } else if replica.stopped.is_none() && self.cx.node.disk.sheds_leaders {
+                replica.shed(&self.cx);
             } else {
                 replica.raft.forget_handovers();
             }

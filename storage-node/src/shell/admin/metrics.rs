@@ -281,6 +281,9 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::gauge("strata_log_fsync_microseconds", &[], "Moving average of the fsync time of the Raft log.", |node, out| {
         out.set(node.report.disk.fsync_micros);
     }),
+    Metric::gauge("strata_disk_slow", &[], "1 while the node takes its disk for slow.", |node, out| {
+        out.set(u64::from(node.report.disk.is_slow));
+    }),
     Metric::gauge("strata_disk_size_bytes", &[], "Size of the data volume.", |node, out| {
         out.set(node.report.disk.total_bytes);
     }),

@@ -1,7 +1,10 @@
 //! Between the host's messages and those of the protocol.
 
 use crate::{
-    host::{Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, SyncGossip},
+    host::{
+        DiskGossip, Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage,
+        SyncGossip,
+    },
     limits,
     pipeline::retry::Tag,
     routes::Route,
@@ -48,7 +51,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
             })
         }
         PeerMessage::Received { shard, peer, term, index } => Kind::Received(proto::Received { shard: shard.0, peer: peer.0, term, index }),
-        PeerMessage::Standing { time_ms, led, syncs } => Kind::Standing(standing_to_wire(time_ms, led, syncs)),
+        PeerMessage::Standing { time_ms, led, syncs, disk } => Kind::Standing(standing_to_wire(time_ms, led, syncs, disk)),
         PeerMessage::Health(notice) => Kind::ReplicaHealth(health_to_wire(notice)),
         PeerMessage::History(check) => Kind::HistoryCheck(history_to_wire(check)),
         PeerMessage::Confirm { round, leads } => Kind::Confirm(leads_to_wire(round, leads)),
@@ -228,16 +231,18 @@ pub(super) fn tag_from_wire(proto::Tag { connection, batch, number, sent_ms, is_
     Tag { id: RequestId { connection, batch, number: number as u16, sent_ms }, is_retry }
 }
 
-fn standing_to_wire(time_ms: Option<u64>, led: Vec<Led>, syncs: SyncGossip) -> proto::Standing {
+fn standing_to_wire(time_ms: Option<u64>, led: Vec<Led>, syncs: SyncGossip, disk: DiskGossip) -> proto::Standing {
+    let DiskGossip { sync_micros, is_slow: is_disk_slow } = disk;
     let point = |SyncPoint { boot, number }| proto::SyncPoint { boot, number };
     let (sender_sync, receiver_sync) = (syncs.sender.map(point), syncs.receiver.map(point));
-    proto::Standing { time_ms, led: led.into_iter().map(led_to_wire).collect(), sender_sync, receiver_sync }
+    proto::Standing { time_ms, led: led.into_iter().map(led_to_wire).collect(), sender_sync, receiver_sync, sync_micros, is_disk_slow }
 }
 
 fn standing_from_wire(standing: proto::Standing) -> PeerMessage {
     let point = |proto::SyncPoint { boot, number }| SyncPoint { boot, number };
     let syncs = SyncGossip { sender: standing.sender_sync.map(point), receiver: standing.receiver_sync.map(point) };
-    PeerMessage::Standing { time_ms: standing.time_ms, led: standing.led.into_iter().map(led_from_wire).collect(), syncs }
+    let disk = DiskGossip { sync_micros: standing.sync_micros, is_slow: standing.is_disk_slow };
+    PeerMessage::Standing { time_ms: standing.time_ms, led: standing.led.into_iter().map(led_from_wire).collect(), syncs, disk }
 }
 
 fn led_to_wire(led: Led) -> proto::Led {

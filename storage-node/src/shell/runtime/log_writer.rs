@@ -22,11 +22,13 @@ impl LogWriter {
         while let Ok(first) = appends.recv() {
             let (batch, last) = merge_appends(std::iter::once(first).chain(appends.try_iter()));
             let _append = tracing::trace_span!("append", loops = last.len(), shards = batch.replicas.len(), sync = batch.sync).entered();
-            let begun = self.clock.micros();
+            let (begun, is_synced) = (self.clock.micros(), batch.sync);
             if let Err(error) = write_counted(&*self.log, batch) {
                 return self.fatal.raise(format!("cannot write to the Raft log, exiting: {error}"));
             }
-            self.inboxes.offer(Event::Synced { micros: self.clock.micros() - begun }, drop);
+            if is_synced {
+                self.inboxes.offer(Event::Synced { micros: self.clock.micros() - begun }, drop);
+            }
             last.into_iter().for_each(|id| self.inboxes.reply(Event::LogWritten(id)));
         }
     }

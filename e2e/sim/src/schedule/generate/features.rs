@@ -42,6 +42,8 @@ pub(crate) fn draw_splits(options: &mut Options, planted: Option<Planted>, rng: 
         // The client of the named table could not tell lost writes from a wrong table, and a lone survivor cannot outvote a wrong clock.
         options.loses_quorum = options.operator.is_some() && !options.has_table && options.time_is_sound && !options.skew_stays;
         options.is_lost_amid &= !options.loses_quorum;
+        // Simulated shards are so small that a split would end before the next pass.
+        options.trim_micros = (options.operator.is_some() && planted.is_none() && rng.u8(..4) > 0).then(|| rng.u64(2 * SECOND..8 * SECOND));
     }
     if matches!(planted.and_then(Planted::rule), Some(Mistake::SharedSegmentDeleted | Mistake::LentSegmentDetached)) {
         (options.cold_after_millis, options.retention_millis) = (Some(256), Some(500));
@@ -72,6 +74,16 @@ pub(crate) fn draw_load_moves(options: &mut Options, planted: Option<Planted>, r
     if planted.is_some_and(Planted::needs_load_moves) {
         // A node gives only if it leads several shards and is busy.
         (options.shards, options.load_moves) = (SHARDS_MAX, Some(LoadMoves { busy_work: 50, ..moves }));
+    }
+}
+
+/// Lets nodes find slow disks in an eighth of the runs, and in half of those with moves by load. One disk is then slow amid the faults.
+pub(crate) fn draw_slow_disks(options: &mut Options, faults: &mut Vec<TimedFault>, planted: Option<Planted>, rng: &mut Rng) {
+    let is_drawn = rng.u8(..8) < if options.load_moves.is_some() { 4 } else { 1 };
+    options.times_syncs = planted.map_or(is_drawn, |planted| planted == Planted::Rule(Mistake::GivesWayToSlow));
+    if options.times_syncs {
+        let fault = Fault::SlowDisk { node: rng.usize(..options.nodes), micros: rng.u64(4 * SECOND..10 * SECOND) };
+        faults.push(TimedFault { at_micros: rng.u64(..=options.trouble_micros / 2), fault });
     }
 }
 

@@ -16,13 +16,31 @@ pub(crate) struct Appends<T> {
     /// The size of the entries of each append that is sent and not durable, and their sum.
     unwritten: VecDeque<usize>,
     unwritten_bytes: usize,
+    /// The ticks since an append last became durable, while another one waits.
+    unsynced_ticks: u64,
     /// Effects that wait until an append is durable.
     after_write: Vec<(u64, Effect<T>)>,
 }
 
 impl<T> Appends<T> {
     pub(crate) fn new() -> Appends<T> {
-        Appends { batch: LogBatch::default(), sent: 0, durable: 0, unwritten: VecDeque::new(), unwritten_bytes: 0, after_write: Vec::new() }
+        Appends {
+            batch: LogBatch::default(),
+            sent: 0,
+            durable: 0,
+            unwritten: VecDeque::new(),
+            unwritten_bytes: 0,
+            unsynced_ticks: 0,
+            after_write: Vec::new(),
+        }
+    }
+
+    pub(crate) fn tick(&mut self) {
+        self.unsynced_ticks += u64::from(self.durable < self.sent);
+    }
+
+    pub(super) fn unsynced_ticks(&self) -> u64 {
+        self.unsynced_ticks
     }
 
     pub(crate) fn sent(&self) -> u64 {
@@ -88,8 +106,8 @@ impl<T> LoopContext<'_, T> {
 
     /// The appends up to this one are durable.
     pub(crate) fn note_durable(&mut self, number: u64) {
-        let Appends { sent, durable, unwritten, unwritten_bytes, after_write, .. } = &mut self.shared.appends;
-        *durable = number.max(*durable);
+        let Appends { sent, durable, unwritten, unwritten_bytes, unsynced_ticks, after_write, .. } = &mut self.shared.appends;
+        (*durable, *unsynced_ticks) = (number.max(*durable), 0);
         let written = unwritten.len().saturating_sub(sent.saturating_sub(*durable) as usize);
         *unwritten_bytes -= unwritten.drain(..written).sum::<usize>();
         self.shared.group_commit.written(*durable);

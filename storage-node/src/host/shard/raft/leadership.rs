@@ -99,19 +99,25 @@ impl<T> Replica<T> {
 
     /// Gives leadership away where this node shall not lead, and where its clock is off and that of another member is not: where none of them is right,
     /// leaders would only change places.
-    pub(crate) fn give_way(&mut self, cx: &mut LoopContext<'_, T>) {
+    pub(crate) fn give_way(&mut self, cx: &LoopContext<'_, T>) {
+        // Even an evicted member is a better leader than one that shuts down or cannot apply.
+        let (node, now, is_urgent) = (&cx.node, cx.env.now, cx.node.is_leaving || self.raft.is_stuck());
+        self.hand_over(cx, |store, is_due| if node.is_evicted(now) { is_urgent || is_due } else { node.clock.is_right_at(now, store) });
+    }
+
+    /// Gives leadership from a slow disk to a fast one. A member that has sent it back, as an evicted one does, is passed over for a while.
+    pub(crate) fn shed(&mut self, cx: &LoopContext<'_, T>) {
+        self.hand_over(cx, |store, is_due| is_due && !cx.node.slow_peers.contains(&store) && cx.node.clock.is_right_at(cx.env.now, store));
+    }
+
+    /// Begins a transfer to the best store that `may_take`. That is also told whether the store's pause after a vain handover has ended.
+    fn hand_over(&mut self, cx: &LoopContext<'_, T>, may_take: impl Fn(StoreId, bool) -> bool) {
         if !self.group.is_leader() || self.raft.transfer.is_some() {
             return;
         }
-        let (now, tick, term) = (cx.env.now, cx.env.tick, self.group.term());
+        let (tick, term) = (cx.env.tick, self.group.term());
         self.raft.handovers.note_lead(term, tick);
-        // Even an evicted member is a better leader than one that shuts down or cannot apply.
-        let is_urgent = cx.node.is_leaving || self.raft.is_stuck();
-        let may_take = |store| match cx.node.is_evicted(now) {
-            true => is_urgent || self.raft.handovers.is_due(store, tick),
-            false => cx.node.clock.is_right_at(now, store),
-        };
-        if let Some(to) = self.best_successor(cx, may_take)
+        if let Some(to) = self.best_successor(cx, |store| may_take(store, self.raft.handovers.is_due(store, tick)))
             && let Some(store) = self.store_of(to.0)
             && self.damage.try_handover(to, tick)
         {
@@ -134,14 +140,15 @@ impl<T> Replica<T> {
         });
         let best = able.filter(|member| takes_damaged || is_sound(member.peer)).max_by_key(|member| {
             let keeps_up = self.raft.lags.behind(cx.env.tick, member.peer).is_none();
-            (is_sound(member.peer), keeps_up, self.group.silent_ticks(member.peer).map(Reverse), member.matched, member.peer)
+            let is_fast = descriptor.store_of(member.peer).is_some_and(|store| !cx.node.slow_peers.contains(&store));
+            (is_sound(member.peer), keeps_up, is_fast, self.group.silent_ticks(member.peer).map(Reverse), member.matched, member.peer)
         });
         best.map(|member| member.peer)
     }
 
     /// A planned transfer stops evaluating, applies what is appended, then transfers: nobody's outcome is unknown because of it.
     pub(crate) fn step_transfer(&mut self, cx: &mut LoopContext<'_, T>) {
-        let is_stuck = self.raft.is_stuck() || self.failure().is_some();
+        let is_stuck = self.raft.is_stuck() || self.failure().is_some() || cx.node.disk.sheds_leaders;
         let Some(transfer) = &mut self.raft.transfer else { return };
         if !self.group.is_leader() || cx.env.tick > transfer.until_tick {
             self.raft.transfer = None;

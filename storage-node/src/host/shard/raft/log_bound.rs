@@ -34,7 +34,8 @@ impl<T> ShardLoop<T> {
 impl<T> ShardTurn<'_, T> {
     /// What the replicas of this loop take of the node's budgets.
     pub(crate) fn usage(&self) -> Usage {
-        self.replicas.values().fold(Usage::default(), |sum, replica| {
+        let of_loop = Usage { unsynced_ticks: self.cx.shared.appends.unsynced_ticks(), ..Usage::default() };
+        self.replicas.values().fold(of_loop, |sum, replica| {
             let (copy_log_bytes, copy_log_entries) = (replica.raft.copies.log_bytes(), replica.raft.copies.log_entries());
             let unarchived_entries = self.cx.unarchived_entries(replica);
             let incomplete = usize::from(replica.attachment().is_some() || replica.damage.is_damaged());
@@ -45,6 +46,7 @@ impl<T> ShardTurn<'_, T> {
                 copy_log_bytes,
                 copy_log_entries,
                 longest_copy_log_bytes: copy_log_bytes,
+                unsynced_ticks: 0,
             })
         })
     }

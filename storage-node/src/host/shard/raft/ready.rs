@@ -6,6 +6,7 @@ use crate::{
         Effect, PeerMessage,
         shard::{context::LoopContext, lifecycle::repair, replica::Replica, write::durability},
     },
+    limits,
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -14,13 +15,15 @@ use strata_base::{
     planted::{Mistake, planted},
 };
 use strata_engine::log::{LogState, ReplicaBatch};
-use strata_raft_group::{Message, Ready};
+use strata_raft_group::{Message, Ready, peek};
 
 /// A ready that waits for the disk.
 pub(super) struct InFlight {
     pub(super) ready: u64,
     /// The append that makes it durable; `None` where nothing of its own needs to be.
     pub(crate) write: Option<u64>,
+    /// That of its hard state, if it has one.
+    term: Option<u64>,
     pub(super) messages: Vec<Message>,
 }
 
@@ -64,11 +67,13 @@ impl<T> Replica<T> {
     }
 
     fn take_append(&mut self, cx: &mut LoopContext<'_, T>, mut ready: Ready) {
+        self.answer_heartbeats_early(cx, &mut ready.after_persist);
+        let term = ready.append.hard_state.map(|hard_state| hard_state.term);
         let has_install = cx.shared.appends.ends_with_cut(self.shard);
         if ready.append.is_empty() && !has_install {
             // A commit index alone is never worth an append: after a crash it is at least what the tablet has applied.
             self.raft.lazy_hard_state = ready.append.hard_state.or(self.raft.lazy_hard_state.take());
-            self.raft.in_flight.push_back(InFlight { ready: ready.number, write: None, messages: ready.after_persist });
+            self.raft.in_flight.push_back(InFlight { ready: ready.number, write: None, term, messages: ready.after_persist });
             self.release_in_flight(cx);
             return;
         }
@@ -90,7 +95,18 @@ impl<T> Replica<T> {
         if planted(Mistake::SendBeforeSync) {
             self.send_messages(cx, std::mem::take(&mut ready.after_persist));
         }
-        self.raft.in_flight.push_back(InFlight { ready: ready.number, write, messages: ready.after_persist });
+        self.raft.in_flight.push_back(InFlight { ready: ready.number, write, term, messages: ready.after_persist });
+    }
+
+    /// Sends the answers to heartbeats ahead of a slow sync, or the leader would miss its quorum and step down. They promise only the term.
+    /// Behind a stalled sync they wait again, since each of them makes the leader send more.
+    fn answer_heartbeats_early(&mut self, cx: &mut LoopContext<'_, T>, messages: &mut Vec<Message>) {
+        let ticks = cx.shared.appends.unsynced_ticks();
+        let is_slow = ticks >= limits::HEARTBEAT_TICKS && ticks * cx.env.settings.tick_millis < limits::STALLED_SYNC_MILLIS;
+        if is_slow && self.raft.durable_term == Some(self.group.term()) {
+            let answers = messages.extract_if(.., |message| peek::is_heartbeat_response(&Bytes::copy_from_slice(&message.bytes)));
+            self.send_messages(cx, answers.collect());
+        }
     }
 
     /// Tells the group which readies are durable, and sends what waited for that.
@@ -98,6 +114,7 @@ impl<T> Replica<T> {
         let done = cx.shared.appends.durable();
         while let Some(in_flight) = self.raft.in_flight.pop_front_if(|front| front.write.is_none_or(|write| write <= done)) {
             self.group.persisted(in_flight.ready);
+            self.raft.durable_term = in_flight.term.or(self.raft.durable_term);
             self.send_messages(cx, in_flight.messages);
         }
     }
