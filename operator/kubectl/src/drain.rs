@@ -23,6 +23,9 @@ use tokio::time::{Interval, MissedTickBehavior, interval, timeout};
 
 const UNCHANGED: &str = "nothing was changed";
 
+/// In an error of kubectl: a right is missing.
+const FORBIDDEN: &str = "(Forbidden)";
+
 /// Has the API server check rights and admission, and store nothing.
 const DRY_RUN: &str = "--dry-run=server";
 const REAL_RUN: &str = "--dry-run=none";
@@ -111,6 +114,9 @@ async fn observe(kubectl: &Kubectl, machine: &str) -> Result<(Facts, Vec<String>
         };
         let placed = pods.iter().filter(|pod| !pod.machine.is_empty());
         for (pod, answer) in stream::iter(placed).map(ask).buffered(CALLS_MAX).collect::<Vec<_>>().await {
+            if let Some(why) = answer.as_ref().err().filter(|why| why.contains(FORBIDDEN)) {
+                return Err(explain(&format!("ask the nodes of {name}"), why, "get pods/proxy"));
+            }
             errors.extend(answer.as_ref().err().map(|error| format!("{name}: asking {pod} failed: {error}")));
             replicas.insert(pod, answer.ok());
         }
@@ -188,6 +194,6 @@ fn polls() -> Interval {
 
 /// The error of a call, with the right that it needs if the API server has refused it.
 fn explain(action: &str, why: &str, right: &str) -> String {
-    let remedy = if why.contains("(Forbidden)") { format!("; you need the right to {right}") } else { String::new() };
+    let remedy = if why.contains(FORBIDDEN) { format!("; you need the right to {right}") } else { String::new() };
     format!("cannot {action}: {why}{remedy}")
 }

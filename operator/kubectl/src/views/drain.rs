@@ -131,7 +131,7 @@ impl Facts {
         // Elsewhere, a silent pod that Kubernetes also takes for down is just a missing replica.
         if is_silent && (self.takes(pod) || (pod.is_ready && !pod.is_terminating)) {
             let remedy = match pod.is_ready {
-                true => "check your right to get pods/proxy, and that the API server can reach its port 9121",
+                true => "check that the API server can reach its port 9121",
                 false => "wait until it runs, or use kubectl drain, which can evict a broken pod",
             };
             return Some(format!("{name} does not answer, so its replicas are unknown; {remedy}"));
