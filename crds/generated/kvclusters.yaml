@@ -2874,6 +2874,35 @@ spec:
                     maxItems: 16
                     type: array
                 type: object
+              quota:
+                description: 'What the default table may take of the cluster. It needs feature level 12. Default: no limits.'
+                nullable: true
+                properties:
+                  commandsPerSecondPerNode:
+                    description: 'Each node delays the table''s commands beyond this rate. Default: no limit.'
+                    format: int32
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: 'quota.commandsPerSecondPerNode is below 1: raise it, or remove it to have no limit'
+                      rule: self >= 1
+                  storage:
+                    description: 'At this size, the table refuses commands that may add data, until it is below 95% of it. One replica of each shard counts, as it lies on the volume. Cold data in the bucket does not. Default: no limit.'
+                    maxLength: 20
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'quota.storage is not a size: write a whole number above zero with a unit, such as 200Gi'
+                      rule: self.matches('^[1-9][0-9]{0,3}(Pi|P)$|^[1-9][0-9]{0,6}(Mi|Gi|Ti|M|G|T)$')
+                  writeBytesPerSecondPerNode:
+                    description: 'Each node delays the table''s writes while their arguments exceed this size per second. Default: no limit.'
+                    maxLength: 20
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'quota.writeBytesPerSecondPerNode is not a size: write a whole number above zero with a unit, such as 10Mi'
+                      rule: self.matches('^[1-9][0-9]{0,6}(Ki|Mi|Gi|k|M|G)$')
+                type: object
               reads:
                 default:
                   maxStaleness: 5s
@@ -3266,6 +3295,35 @@ spec:
                       required:
                       - name
                       type: object
+                    quota:
+                      description: 'What the table may take of the cluster, as in `spec.quota`, which does not apply to it. Default: no limits.'
+                      nullable: true
+                      properties:
+                        commandsPerSecondPerNode:
+                          description: 'Each node delays the table''s commands beyond this rate. Default: no limit.'
+                          format: int32
+                          nullable: true
+                          type: integer
+                          x-kubernetes-validations:
+                          - message: 'quota.commandsPerSecondPerNode is below 1: raise it, or remove it to have no limit'
+                            rule: self >= 1
+                        storage:
+                          description: 'At this size, the table refuses commands that may add data, until it is below 95% of it. One replica of each shard counts, as it lies on the volume. Cold data in the bucket does not. Default: no limit.'
+                          maxLength: 20
+                          nullable: true
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'quota.storage is not a size: write a whole number above zero with a unit, such as 200Gi'
+                            rule: self.matches('^[1-9][0-9]{0,3}(Pi|P)$|^[1-9][0-9]{0,6}(Mi|Gi|Ti|M|G|T)$')
+                        writeBytesPerSecondPerNode:
+                          description: 'Each node delays the table''s writes while their arguments exceed this size per second. Default: no limit.'
+                          maxLength: 20
+                          nullable: true
+                          type: string
+                          x-kubernetes-validations:
+                          - message: 'quota.writeBytesPerSecondPerNode is not a size: write a whole number above zero with a unit, such as 10Mi'
+                            rule: self.matches('^[1-9][0-9]{0,6}(Ki|Mi|Gi|k|M|G)$')
+                      type: object
                     replicationFactor:
                       description: 'Number of replicas of each shard. The number must be odd. You can change it while the table serves clients. Default: `spec.replicationFactor`.'
                       format: int32
@@ -3654,7 +3712,7 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`. The condition `ReplicasSpread` appears, with the status False, only while one machine holds a quorum of a replicated shard. Likewise, `ScriptRightsStated` appears only while a declared user's right to run scripts depends on the feature level, and `LoadSpread` only while a table with `split.byLoad` has a shard that is too busy and does not split, as for the reason `HotSlot`.
+                description: The conditions `Ready`, `Available`, `Progressing` and `Degraded`. A cluster with `spec.tls` or `spec.auth.usersSecretRef` also has the condition `ClientAccessReady`. The condition `LimitsFit` appears, with the status False, only while the sizes in `spec.limits` are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`. The condition `ReplicasSpread` appears, with the status False, only while one machine holds a quorum of a replicated shard. Likewise, `ScriptRightsStated` appears only while a declared user's right to run scripts depends on the feature level, `DisksFast` only while a node's volume is slow, `WithinQuotas` only while a table has reached its `quota.storage`, and `LoadSpread` only while a table with `split.byLoad` has a shard that is too busy and does not split, as for the reason `HotSlot`.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -4140,7 +4198,7 @@ spec:
                     type: integer
                 type: object
               splits:
-                description: Splits that are not finished. At most ten are listed.
+                description: Splits that are not finished, the newest first.
                 items:
                   description: A split that is not finished.
                   properties:

@@ -7,6 +7,7 @@ mod cleanup;
 mod durability;
 mod integrity;
 mod mirror;
+mod quota;
 mod recovery;
 mod split;
 mod status;
@@ -20,6 +21,7 @@ pub use cleanup::{CleanupStatus, Hold, HoldState, HoldStatus};
 pub use durability::{Acknowledge, DurabilityPolicy};
 pub use integrity::{QuarantineStatus, Scrub, ScrubStatus};
 pub use mirror::{CurrentRole, DEFAULT_TABLE, Mirror, MirrorLocal, MirrorStatus, MirrorTls, Role, StreamSpec, StreamStatus};
+pub use quota::Quota;
 pub use recovery::{LostQuorum, RecoveredShard, Repair};
 pub use split::{SplitPolicy, SplitStatus};
 pub use status::{
@@ -171,6 +173,9 @@ pub struct KVClusterSpec {
     /// needs no restart. Default: Slot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactions: Option<Transactions>,
+    /// What the default table may take of the cluster. It needs feature level 12. Default: no limits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<Quota>,
     /// Whether the default table has the change stream `__changes__`. It needs `spec.archive` and feature level 6. A change needs no
     /// restart. Setting it to false ends the stream and its history. By default, a new table has no stream, and an existing stream goes on.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -67,7 +67,7 @@ pub use cluster::{
     SourceDependency, SplitPolicy, SplitStatus, Storage, StreamSpec, StreamStatus, TablePhase, TableSpec, TableStatus, TableTiering,
     Tiering, TieringStatus, TlsMode, Transactions, Update, VolumePolicy, WorkStatus,
 };
-pub use cluster::{ArchiveLocation, ArchiveStatus, CleanupStatus, Hold, HoldState, HoldStatus};
+pub use cluster::{ArchiveLocation, ArchiveStatus, CleanupStatus, Hold, HoldState, HoldStatus, Quota};
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};
 pub use generated::{definitions, yaml};
 pub use load::{KVLoad, KVLoadSpec, KVLoadStatus};

@@ -65,7 +65,7 @@ pub use slow_disks::DISKS_FAST;
 pub use spread::REPLICAS_SPREAD;
 pub use status::reject;
 pub use strata_founding::gaps;
-pub use tables::LOAD_SPREAD;
+pub use tables::{LOAD_SPREAD, WITHIN_QUOTAS};
 
 use crate::{
     decision::{Act, Decision},

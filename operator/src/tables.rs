@@ -33,6 +33,7 @@ pub fn catalog(seen: &Observation) -> &Catalog {
         tiered_rows: BTreeSet::new(),
         cross_shard: BTreeSet::new(),
         cross_shard_until: BTreeMap::new(),
+        quotas: BTreeMap::new(),
     };
     reports(seen).map(|(_, report)| &report.catalog).max_by_key(|catalog| catalog.version).unwrap_or(&EMPTY)
 }

@@ -43,7 +43,7 @@ pub use files::{FilesDone, FilesWork, ReplayError, count_foreign, digest, pack, 
 pub use machine::{Machine, MachineId, ReportPart};
 pub use mail::{Mail, Mailbox};
 pub use peer_message::{
-    DiskGossip, Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, PeerMessage, SyncGossip,
+    DiskGossip, Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, PeerMessage, ShardSize, SyncGossip,
 };
 pub use placement::Placement;
 pub use settings::{HostSettings, SlowDiskTimes, Stores, TierSettings};

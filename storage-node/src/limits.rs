@@ -393,6 +393,21 @@ pub const SUSPECT_SYNC_FACTOR: u64 = 5;
 /// Minimum number of syncs before a suspect disk is slow. One long sync lifts the average for about half as many.
 pub const SUSPECT_SYNCS_MIN: u64 = 32;
 
+/// A table that has reached its quota of storage grows again below this share of it.
+pub const QUOTA_RESUME_PERCENT: u64 = 95;
+
+/// A shard of a table with such a quota is flushed once it has this share of its part of the quota in memory, where no estimate sees it.
+pub const QUOTA_UNFLUSHED_PERCENT: u64 = 5;
+
+/// It is not flushed for fewer bytes than these, which an almost empty memtable takes.
+pub const QUOTA_UNFLUSHED_BYTES_MIN: u64 = 1 << 20;
+
+/// How far a table may run ahead of a quota of commands or written bytes, in milliseconds.
+pub const QUOTA_BURST_MILLIS: u64 = 100;
+
+/// Maximum time for which such a quota delays a command, in milliseconds. One that would wait longer is refused.
+pub const QUOTA_DELAY_MILLIS_MAX: u64 = 10_000;
+
 /// Ticks after which a member that keeps up has on disk what was committed: more than a check of the quorum, during which nobody counts as heard.
 pub const LAG_TICKS_MAX: u64 = 20;
 

@@ -4,6 +4,7 @@
 //! what it wrote, and one that sends `GET k`, `SET k` must not. So a connection that writes to a shard reads from it through the queue, too.
 //! Reads beside the queue keep their own order in `shell/runtime/threads/ordered_reads.rs`.
 
+pub mod rate;
 pub mod retry;
 
 use crate::host::Command;

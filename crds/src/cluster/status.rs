@@ -106,7 +106,7 @@ pub struct KVClusterStatus {
     /// are far too small or too large for the nodes' memory. A cluster with a `mirror` has the condition `Mirroring`.
     /// The condition `ReplicasSpread` appears, with the status False, only while one machine holds a quorum of a replicated shard.
     /// Likewise, `ScriptRightsStated` appears only while a declared user's right to run scripts depends on the feature level,
-    /// `DisksFast` only while a node's volume is slow,
+    /// `DisksFast` only while a node's volume is slow, `WithinQuotas` only while a table has reached its `quota.storage`,
     /// and `LoadSpread` only while a table with `split.byLoad` has a shard that is too busy and does not split, as for the reason `HotSlot`.
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,

@@ -1,6 +1,6 @@
 //! `spec.tables` and `status.tables` of a KVCluster.
 
-use super::{DurabilityPolicy, Mirror, Role, Slots, SplitPolicy, TableTiering, Transactions, default_shards, mirror};
+use super::{DurabilityPolicy, Mirror, Quota, Role, Slots, SplitPolicy, TableTiering, Transactions, default_shards, mirror};
 use crate::{Problem, SecretKeyReference, quantity::is_immutable};
 use kube::{KubeSchema, core::Rule};
 use schemars::JsonSchema;
@@ -31,6 +31,9 @@ pub struct TableSpec {
     /// Which keys of the table one transaction may combine, as in `spec.transactions`, which does not apply to it. Default: Slot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactions: Option<Transactions>,
+    /// What the table may take of the cluster, as in `spec.quota`, which does not apply to it. Default: no limits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<Quota>,
     /// Which data of the table moves to the bucket, beside the large values that `spec.tiering` moves.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tiering: Option<TableTiering>,

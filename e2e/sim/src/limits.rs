@@ -2,7 +2,10 @@
 
 use crate::time::{MILLI, SECOND};
 use std::ops::RangeInclusive;
-use strata_node::limits::MACHINE_SILENCE_MILLIS_MAX;
+use strata_node::{host::SlowDiskTimes, limits::MACHINE_SILENCE_MILLIS_MAX};
+
+/// When a disk counts as slow, and when no more: sooner than in production, so that small runs reach both.
+pub(crate) const SLOW_DISK: SlowDiskTimes = SlowDiskTimes { suspect_millis: 1_000, recovery_millis: 3_000 };
 
 /// How long the cluster may take until it serves again, once everything is mended, in simulated microseconds: an election, an eviction that
 /// was ordered last, and a command's deadline.

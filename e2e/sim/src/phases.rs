@@ -6,11 +6,12 @@ mod hot_node;
 mod lost_quorum;
 mod new_archive;
 mod pins;
+mod quota;
 mod rollbacks;
 mod scaling;
 mod setbacks;
 mod settle;
-pub(crate) mod slow_disks;
+mod slow_disks;
 mod total_loss;
 mod twins;
 
@@ -73,6 +74,7 @@ fn play(sim: &mut Simulation, run: &Run) -> Result<(), Violation> {
     let faults_end = if scales { scaling::play(sim, faults_end)? } else { faults_end };
     let faults_end = hot_node::play(sim, faults_end)?;
     let faults_end = slow_disks::play(sim, faults_end)?;
+    let faults_end = quota::play(sim, faults_end)?;
 
     settle::read_back(sim, faults_end)?;
     settle::converge(sim, faults_end)?;

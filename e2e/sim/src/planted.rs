@@ -107,6 +107,7 @@ impl Planted {
             || self.needs_recovery()
             || self.needs_table()
             || self.needs_load_moves()
+            || self == Planted::Rule(Mistake::QuotaRefusesDeletes)
             || (self.needs_transactions() && self.needs_bucket())
             || self.rule().is_some_and(|rule| of_operators.contains(&rule))
     }

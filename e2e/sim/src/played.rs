@@ -78,6 +78,8 @@ pub struct Counts {
     pub operator_passes: u64,
     /// Transfers of leaders that they decided on for load.
     pub load_moves: u64,
+    /// Commands of clients that a quota has refused.
+    pub quota_refusals: u64,
     /// Leaders that were seen to leave a slow disk.
     pub shed_leaders: u64,
     /// Requests of applications that ended.

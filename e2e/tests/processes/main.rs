@@ -37,6 +37,7 @@ mod mirror;
 mod payloads;
 mod quarantine;
 mod queues;
+mod quotas;
 mod recovery;
 mod rehearsals;
 mod repairs;

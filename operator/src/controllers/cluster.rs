@@ -25,8 +25,14 @@ use strata_telemetry::{child_span, spans};
 use tracing::Instrument;
 
 /// The conditions that are present only while they are false.
-const WARNINGS: [&str; 5] =
-    [decide::DISKS_FAST, decide::LIMITS_FIT, decide::LOAD_SPREAD, decide::REPLICAS_SPREAD, decide::SCRIPT_RIGHTS_STATED];
+const WARNINGS: [&str; 6] = [
+    decide::WITHIN_QUOTAS,
+    decide::DISKS_FAST,
+    decide::LIMITS_FIT,
+    decide::LOAD_SPREAD,
+    decide::REPLICAS_SPREAD,
+    decide::SCRIPT_RIGHTS_STATED,
+];
 
 /// One pass over one cluster.
 pub async fn reconcile(cluster: Arc<KVCluster>, context: Arc<Context>) -> Result<Action, Error> {

@@ -15,6 +15,7 @@
 
 mod durability;
 mod load;
+mod quotas;
 mod report;
 mod split;
 mod streams;
@@ -22,6 +23,7 @@ mod tiering;
 mod transactions;
 
 pub(super) use load::question;
+pub use quotas::WITHIN_QUOTAS;
 pub use split::LOAD_SPREAD;
 
 use super::{begin, orders, status};
@@ -90,6 +92,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     pass.declare_durability();
     pass.declare_tiering();
     pass.declare_transactions();
+    pass.declare_quotas();
     pass.declare_streams();
     pass.declare_mirror_users();
     pass.next.recoveries.extend(super::recovery::unlisted(seen, life));

@@ -13,6 +13,7 @@ mod jobs;
 mod lease;
 mod load_moves;
 mod old_manifests;
+mod quotas;
 mod readiness;
 mod recovery;
 mod rehearsals;

@@ -81,6 +81,8 @@ impl FeatureLevel {
     pub const SLABS: FeatureLevel = FeatureLevel(11);
     /// A tablet may hold the intents and commit rows of transactions across shards. Older builds would not hold their keys.
     pub const TRANSACTIONS: FeatureLevel = FeatureLevel(12);
+    /// The catalog may give tables quotas. Older builds refuse the field.
+    pub const QUOTAS: FeatureLevel = FeatureLevel(12);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

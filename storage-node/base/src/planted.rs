@@ -361,6 +361,8 @@ mistakes! {
     UnknownIsIdle = "unknown-is-idle",
     /// A node with a slow disk gives its leaders to another such node.
     GivesWayToSlow = "gives-way-to-slow",
+    /// A table at its quota of storage refuses deletes, too.
+    QuotaRefusesDeletes = "quota-refuses-deletes",
 }
 
 #[cfg(feature = "planted")]

@@ -221,6 +221,10 @@ pub trait Tablet: Send + Sync {
     /// background, so each call returns the one that an earlier call has asked for.
     fn estimate_bytes(&self, halves: &dyn Fn() -> [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]>;
 
+    /// Keeps [`Tablet::estimate_bytes`] current for a quota: more unflushed bytes than these are flushed within seconds. While `is_reached`,
+    /// every write is, and space is freed as on a full disk. Waits for no disk.
+    fn set_quota(&self, _unflushed_bytes_max: u64, _is_reached: bool) {}
+
     /// These ranges of the meta and the data family are being deleted for good. Their space is freed as soon as they have no key. Waits for no disk.
     fn disown(&self, ranges: Vec<(Bytes, Bytes)>);
 

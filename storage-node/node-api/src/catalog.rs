@@ -14,7 +14,10 @@ pub use split::{SHARDS_MAX, Split, SplitPoint, SplitWork};
 
 use crate::{ArchivePlace, Member, RestoreReport, ShardOrigin};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    num::NonZeroU64,
+};
 use strata_base::{Epoch, FeatureLevel, Hlc, IncarnationId, ShardId, SlotRange, StreamRole, TableId};
 
 /// One version of the catalog.
@@ -57,6 +60,24 @@ pub struct Catalog {
     /// those have ended, in milliseconds since the Unix epoch.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cross_shard_until: BTreeMap<String, u64>,
+    /// The tables that have a quota, by name. The default table has the empty one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub quotas: BTreeMap<String, Quota>,
+}
+
+/// What one table may take of its cluster. What is absent has no bound.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Quota {
+    /// The size of one replica of each shard together, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_bytes: Option<u64>,
+    /// The commands that each node takes from its clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commands_per_second: Option<NonZeroU64>,
+    /// The size of the arguments of the writes among them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_bytes_per_second: Option<NonZeroU64>,
 }
 
 /// When the writes of a table are acknowledged. By default that is when a majority has them on disk.
@@ -149,6 +170,9 @@ pub struct TablesReport {
     pub closed: BTreeSet<ShardId>,
     /// How far it is with fetching the staged load of that version.
     pub load: Option<RestoreReport>,
+    /// The tables that it does not let grow, because they have reached their quota of storage.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub at_quota: BTreeSet<TableId>,
 }
 
 impl Catalog {
@@ -175,6 +199,11 @@ impl Catalog {
     /// Whether a restore of the latest state may tear a transaction of a table.
     pub fn may_tear(&self, id: TableId) -> bool {
         self.spans_shards(id) || self.name_of(id).is_some_and(|name| self.cross_shard_until.contains_key(name))
+    }
+
+    /// The quota of a table, if it has one.
+    pub fn quota_of(&self, id: TableId) -> Option<&Quota> {
+        if self.quotas.is_empty() { None } else { self.quotas.get(self.name_of(id)?) }
     }
 
     /// Whether the cold rows of a table move to the bucket.
@@ -217,6 +246,7 @@ impl Catalog {
         require(next.tiered_rows.is_empty() || next.feature_level >= FeatureLevel::SLABS, "tiering of rows needs feature level 11")?;
         let may_span = next.feature_level >= FeatureLevel::TRANSACTIONS;
         require(next.cross_shard.is_empty() || may_span, "transactions across shards need feature level 12")?;
+        require(next.quotas.is_empty() || next.feature_level >= FeatureLevel::QUOTAS, "quotas need feature level 12")?;
         require(next.recoveries.starts_with(&self.recoveries), "a forced recovery cannot be taken back")?;
         require(self.last_table <= next.last_table && next.tables.is_sorted_by(|one, other| one.id < other.id), "ids of tables must rise")?;
         require(next.in_state(TableState::Staged).filter(|table| table.load.is_some()).count() <= 1, "two tables would load at once")?;

@@ -24,7 +24,7 @@ pub mod sizing;
 mod stream;
 
 pub use catalog::{
-    Catalog, Durability, Load, Recovery, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport,
+    Catalog, Durability, Load, Quota, Recovery, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport,
 };
 pub use integrity::{DamagedReplica, Integrity, ScrubReport};
 pub use load::{Averages, HOT_KEYS_PATH, HotKey, HotSlot, NodeLoad, ShardLoad};

@@ -8,6 +8,7 @@ mod gossip;
 mod health;
 mod orders;
 mod quarantine;
+mod quota;
 mod readiness;
 mod report;
 mod slow_disk;
@@ -37,6 +38,7 @@ pub(crate) struct Control {
     routes_changed: bool,
     agreed_catalog: AgreedCatalog,
     disks: slow_disk::Disks,
+    sizes: quota::Sizes,
     history: SyncHistory,
     /// Whether the log has an older history.
     history_changed: bool,
@@ -55,7 +57,7 @@ pub(crate) struct Control {
 impl Control {
     pub(super) fn new(state: NodeState, history: SyncHistory) -> Control {
         let mail_ticks = state.placement.machines().filter(|id| *id != MachineId::Control).map(|id| (id, 0)).collect();
-        let (leases, follower_leases, agreed_catalog, disks) = Default::default();
+        let (leases, follower_leases, agreed_catalog, disks, sizes) = Default::default();
         Control {
             state,
             leases,
@@ -63,6 +65,7 @@ impl Control {
             routes_changed: true,
             agreed_catalog,
             disks,
+            sizes,
             history,
             history_changed: false,
             is_log_overdue: false,

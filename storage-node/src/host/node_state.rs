@@ -66,6 +66,8 @@ pub(crate) struct NodeState {
     pub(super) disk: DiskReport,
     /// The peers whose disks are slow, or hardly faster than this node's slow one.
     pub(super) slow_peers: BTreeSet<StoreId>,
+    /// The tables that have reached their quota of storage.
+    pub(super) tables_at_quota: BTreeSet<TableId>,
     /// [`Common::written_bytes`] when the disk was measured.
     pub(super) written_at_look: u64,
     /// [`Common::proposed_bytes`] when the disk was measured.
@@ -130,6 +132,7 @@ impl NodeState {
             copy_bytes_per_second: None,
             disk: DiskReport { reserve_bytes: settings.disk_reserve_bytes, ..DiskReport::default() },
             slow_peers: BTreeSet::new(),
+            tables_at_quota: BTreeSet::new(),
             written_at_look: 0,
             proposed_at_look: 0,
             raised_log_bound_bytes: 0,

@@ -79,6 +79,8 @@ pub enum PeerMessage {
         syncs: SyncGossip,
         /// How fast the sender's disk is.
         disk: DiskGossip,
+        /// Of the shards that it leads in tables with a quota of storage.
+        sizes: Vec<ShardSize>,
     },
     /// The sender leads these shards in these terms, as far as it knows: are the named voters still there?
     Confirm {
@@ -224,6 +226,17 @@ pub struct SyncGossip {
     pub sender: Option<SyncPoint>,
     /// Of the receiver's log.
     pub receiver: Option<SyncPoint>,
+}
+
+/// How large a shard is on its leader's volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShardSize {
+    /// The shard.
+    pub shard: ShardId,
+    /// Its last slot when it was measured, which a split lowers.
+    pub last_slot: u16,
+    /// About how many bytes its keys and values take.
+    pub bytes: u64,
 }
 
 /// What a node tells its peers of its disk. That of an older build is the default.

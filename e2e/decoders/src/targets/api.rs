@@ -71,6 +71,7 @@ pub(super) fn catalog() -> Catalog {
         tiered_rows: Default::default(),
         cross_shard: Default::default(),
         cross_shard_until: Default::default(),
+        quotas: Default::default(),
     }
 }
 
@@ -249,7 +250,7 @@ fn report() -> Report {
         problem: Some(problem()),
     };
     Report {
-        tables: Some(TablesReport { catalog: catalog(), closed: [ShardId(6)].into(), load: None }),
+        tables: Some(TablesReport { catalog: catalog(), closed: [ShardId(6)].into(), load: None, at_quota: Default::default() }),
         version: "0.1.0".to_owned(),
         newest_level: Default::default(),
         takes_outlines: false,

@@ -13,7 +13,7 @@ use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId
 use strata_kv::{Reply, protocol::publication::Publication};
 use strata_node::{
     clock::{ClusterClock, Moment},
-    host::{HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage},
+    host::{DiskGossip, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, ShardSize},
     routes::{Route, RouteTable, coverage::Notice},
     shell::{
         peer::{forward, wire},
@@ -151,6 +151,8 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
     let sighting = HeardSighting { incarnation: IncarnationId(1), beat: Some("a beat".into()), stood_ms: 60_000, age_ms: 5_000 };
     let end = Cut { fork_epoch: 0, index: 40, term: 9, hlc: Hlc::from_millis(1_700_000_000_000) };
     let publication = Publication { is_sharded: false, channel: "news".into(), message: "one".into() };
+    let standing = |time_ms, led, disk, sizes| PeerMessage::Standing { time_ms, led, syncs: Default::default(), disk, sizes };
+    let sizes = vec![ShardSize { shard, last_slot: 8_191, bytes: 1 << 30 }];
     let kinds = [
         ("raft", PeerMessage::Raft { shard, from: PeerId(1), to: peer, bytes: "a message of the group".into() }),
         ("gone", PeerMessage::Gone { shard, peer, epoch: Epoch(4) }),
@@ -160,25 +162,9 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
         ),
         ("gossip", gossip(None)),
         ("gossip_sighting", gossip(Some(sighting))),
-        (
-            "standing",
-            PeerMessage::Standing {
-                time_ms: Some(1_700_000_000_000),
-                led: vec![Led { shard, term: 9, committed: 40 }],
-                syncs: Default::default(),
-                disk: Default::default(),
-            },
-        ),
-        ("standing_guess", PeerMessage::Standing { time_ms: None, led: Vec::new(), syncs: Default::default(), disk: Default::default() }),
-        (
-            "standing_disk",
-            PeerMessage::Standing {
-                time_ms: None,
-                led: Vec::new(),
-                syncs: Default::default(),
-                disk: strata_node::host::DiskGossip { sync_micros: Some(200_000), is_slow: true },
-            },
-        ),
+        ("standing", standing(Some(1_700_000_000_000), vec![Led { shard, term: 9, committed: 40 }], DiskGossip::default(), Vec::new())),
+        ("standing_guess", standing(None, Vec::new(), DiskGossip::default(), Vec::new())),
+        ("standing_disk_sizes", standing(None, Vec::new(), DiskGossip { sync_micros: Some(200_000), is_slow: true }, sizes)),
         ("confirm", PeerMessage::Confirm { round: 1, leads: leads.clone() }),
         ("confirmed", PeerMessage::Confirmed { round: 1, leads }),
         ("archived", PeerMessage::Archived { shard, index: 40, hlc: Hlc::from_millis(1_700_000_000_000), anchor: None }),

@@ -257,6 +257,14 @@ impl Kubernetes {
         self.keep(cluster);
     }
 
+    /// The manifest gives the default table a quota of storage, or none.
+    pub(crate) fn declare_storage_quota(&mut self, storage: Option<strata_crds::Size>) {
+        let mut cluster = self.cluster().clone();
+        cluster.spec.quota.get_or_insert_default().storage = storage;
+        cluster.metadata.generation = cluster.metadata.generation.map(|generation| generation + 1);
+        self.keep(cluster);
+    }
+
     /// The manifest asks for so many shards.
     pub(crate) fn declare_min_shards(&mut self, shards: usize) {
         let mut cluster = self.cluster().clone();

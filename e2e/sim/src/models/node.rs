@@ -155,7 +155,7 @@ impl Node {
             record_cache_bytes: options.record_cache_bytes.unwrap_or(0),
             unarchived_entries_max: u64::MAX,
             disk_reserve_bytes: DISK_RESERVE_BYTES,
-            slow_disk: crate::phases::slow_disks::TIMES,
+            slow_disk: crate::limits::SLOW_DISK,
             leases: options.leases,
             pledge_millis: options.pledge_millis,
             staleness_millis: if options.reads_followers { STALENESS_MILLIS } else { 0 },

@@ -2,17 +2,14 @@
 
 use crate::{
     checkers::convergence,
+    limits::SLOW_DISK,
     simulation::Simulation,
     time::{MILLI, SECOND},
     violation::{Check, Violation},
 };
 use std::collections::BTreeMap;
 use strata_base::StoreId;
-use strata_node::host::SlowDiskTimes;
 use strata_node_api::{MemberRole, Report};
-
-/// Shorter than in production, so that small runs reach both.
-pub(crate) const TIMES: SlowDiskTimes = SlowDiskTimes { suspect_millis: 1_000, recovery_millis: 3_000 };
 
 const LOOK: u64 = 200 * MILLI;
 
@@ -37,7 +34,7 @@ pub(super) fn play(sim: &mut Simulation, mended: u64) -> Result<u64, Violation> 
         }
     }
     sim.cluster.nodes.iter_mut().for_each(|node| node.slow_until = 0);
-    sim.run_for(TIMES.recovery_millis * MILLI)?;
+    sim.run_for(SLOW_DISK.recovery_millis * MILLI)?;
     Ok(sim.cx.now())
 }
 

@@ -85,6 +85,7 @@ impl Run {
         features::draw_transactions(&mut options, planted, &mut root.fork());
         features::draw_load_moves(&mut options, planted, &mut root.fork());
         features::draw_slow_disks(&mut options, &mut faults, planted, &mut root.fork());
+        features::draw_quota(&mut options, planted, &mut root.fork());
         faults.sort_by_key(|timed| timed.at_micros);
         let run =
             Run { about: format!("drawn from seed {seed}"), planted, expects: None, seed: run_seed, seeds: 1, options, faults, losses };

@@ -94,6 +94,9 @@ pub struct Options {
     /// Whether nodes hear how long their syncs take, so that they find slow disks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub times_syncs: bool,
+    /// Whether operators give the default table a quota of storage for a while.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_quota: bool,
     /// Whether operators also keep a named table, which is replaced by loads where there is a bucket.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_table: bool,
@@ -104,7 +107,7 @@ pub struct Options {
     /// How many shards the default table gains by splits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub splits: Option<u16>,
-    /// How long the half of a split may take to count the keys of the other one, in microseconds. Operators order further splits meanwhile.
+    /// How long the half of a split takes to count the keys of the other one, in microseconds. Operators order further splits meanwhile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trim_micros: Option<u64>,
     /// Whether a majority of a shard is destroyed once the trouble is over, and operators recover it.
@@ -413,6 +416,7 @@ impl Options {
             operator: None,
             load_moves: None,
             times_syncs: false,
+            has_quota: false,
             has_table: false,
             starts_at_newest_level: false,
             splits: None,

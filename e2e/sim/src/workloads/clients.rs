@@ -188,6 +188,7 @@ impl Clients {
     /// A node says what became of a command.
     pub(super) fn hear(&mut self, cx: &mut Context, cluster: &Cluster, token: Token, outcome: &Outcome) {
         let Some(pending) = self.pending.remove(&token) else { return };
+        check_quota(cx, &pending.call, outcome);
         let believed = cx.planted == Some(Planted::RefusalsBelieved) && pending.call.name == "set";
         let fate = match outcome {
             Outcome::Reply(reply) if is_refusal(cluster, reply) => Fate::Failed,
@@ -297,6 +298,16 @@ fn send_commands(cx: &mut Context, cluster: &Cluster, node: usize, tokens: &[Tok
     }
     let delay = cx.rng.clients.u64(50..2 * MILLI);
     cluster.nodes[node].arrive_after(cx, delay, Event::Commands(commands));
+}
+
+/// A quota refuses no command that only removes data.
+fn check_quota(cx: &mut Context, call: &Call, outcome: &Outcome) {
+    if matches!(outcome, Outcome::Reply(Reply::Error(error)) if error.text().contains("quota.storage")) {
+        cx.counts.quota_refusals += 1;
+        if matches!(call.name, "del" | "unlink" | "getdel" | "hdel" | "srem" | "zrem" | "lpop" | "rpop" | "xdel") {
+            cx.fail(Check::Liveness.says(format!("a table at its quota refuses {}", call.name)));
+        }
+    }
 }
 
 /// Whether a full or damaged disk refused it, an archive that has gone on elsewhere, or its own size: then it was not done, and its client asks for something else.

@@ -107,6 +107,11 @@ fn leaders_leave_slow_disks() -> Result<(), Failure> {
 }
 
 #[test]
+fn a_table_at_its_quota_refuses_growth() -> Result<(), Failure> {
+    check(without_bucket, |of| of.has_quota && of.starts_at_newest_level && !of.loses_quorum, |of| of.quota_refusals > 0)
+}
+
+#[test]
 fn operators_recover_a_lost_quorum() -> Result<(), Failure> {
     check(without_bucket, |options| options.loses_quorum, |of| of.recoveries > 0)
 }

@@ -42,6 +42,7 @@ impl View for Status {
             ("Warning", status.conditions.iter().find(|one| one.type_ == "ScriptRightsStated").map(|one| one.message.clone())),
             ("Warning", status.conditions.iter().find(|one| one.type_ == "LoadSpread").map(|one| one.message.clone())),
             ("Warning", status.conditions.iter().find(|one| one.type_ == "DisksFast").map(|one| one.message.clone())),
+            ("Warning", status.conditions.iter().find(|one| one.type_ == "WithinQuotas").map(|one| one.message.clone())),
             ("Nodes", status.nodes_ready.clone()),
             ("Shards", status.shards.as_ref().map(shards)),
             ("Feature level", status.feature_level.map(|level| format!("{} (supported: {})", level.current, cell(level.supported)))),

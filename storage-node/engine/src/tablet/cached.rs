@@ -238,6 +238,10 @@ impl Tablet for CachedTablet {
         self.tablet.file_bytes()
     }
 
+    fn set_quota(&self, unflushed_bytes_max: u64, is_reached: bool) {
+        self.tablet.set_quota(unflushed_bytes_max, is_reached);
+    }
+
     fn compaction_debt_bytes(&self) -> u64 {
         self.tablet.compaction_debt_bytes()
     }

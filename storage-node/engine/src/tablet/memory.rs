@@ -13,7 +13,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU32, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU32, Ordering::Relaxed},
     },
 };
 use strata_archive::format::documents::AttachmentDocument;
@@ -29,6 +29,8 @@ pub struct MemoryTablet {
     attachment: Option<Arc<Attachment>>,
     /// How often somebody asked whether it is stalled.
     looks: AtomicU32,
+    /// Without one it makes no estimates, so no simulated shard is split for its size.
+    has_quota: AtomicBool,
     damage: DamageMark,
 }
 
@@ -356,7 +358,11 @@ impl Tablet for MemoryTablet {
     fn disown(&self, _: Vec<(Bytes, Bytes)>) {}
 
     fn estimate_bytes(&self, _: &dyn Fn() -> [Vec<(Bytes, Bytes)>; 2]) -> Option<[u64; 2]> {
-        None
+        self.has_quota.load(Relaxed).then(|| [self.file_bytes(), 0])
+    }
+
+    fn set_quota(&self, unflushed_bytes_max: u64, _: bool) {
+        self.has_quota.store(unflushed_bytes_max < u64::MAX, Relaxed);
     }
 
     fn defer_rewrites(&self) -> RewritesDeferred {

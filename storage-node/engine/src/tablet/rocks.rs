@@ -518,6 +518,10 @@ impl Tablet for RocksTablet {
         self.sum_of(LIVE_SST_FILES_SIZE.as_c_str()) + self.number(TabletFamily::Data, LIVE_BLOB_FILES_SIZE)
     }
 
+    fn set_quota(&self, unflushed_bytes_max: u64, is_reached: bool) {
+        self.space.set_quota(unflushed_bytes_max, is_reached);
+    }
+
     fn compaction_debt_bytes(&self) -> u64 {
         self.sum_of(ESTIMATE_PENDING_COMPACTION_BYTES.as_c_str())
     }

@@ -106,6 +106,14 @@ mod tests {
         assert_eq!(swap(10_000, tagged(), (ID, 2 * limits::STORED_REPLY_MILLIS)).1, LOST);
     }
 
+    /// Nodes of different builds send it to each other, and its name is that of the stored record.
+    #[test]
+    fn the_call_keeps_its_words() {
+        let call = read_call(RequestId { connection: 0xab, ..ID }, 5);
+        assert_eq!(call.arguments, [&b"reply|read"[..], b"ab.1", b"5", &[0, 0, 0, 0, 0, 0, 0, 3]]);
+        assert_eq!(crate::connection::transaction::call_of(&call.arguments).map(|call| call.slot()), Some(Ok(Some(5))));
+    }
+
     #[test]
     fn a_write_succeeds_where_its_reply_is_not_stored() {
         let (untagged, old) = (Facts { request: None, ..tagged() }, Facts { level: FeatureLevel::SLABS, ..tagged() });

@@ -75,7 +75,8 @@ impl Control {
     fn on_message<T>(&mut self, cx: &mut ControlContext<'_, T>, store: StoreId, message: PeerMessage) {
         match message {
             PeerMessage::Gossip { wall_ms, routes, .. } => self.on_gossip(cx, store, wall_ms, &routes),
-            PeerMessage::Standing { time_ms, led, syncs, disk } => {
+            PeerMessage::Standing { time_ms, led, syncs, disk, sizes } => {
+                self.sizes.hear(&sizes);
                 self.disks.hear(store, disk);
                 // Older builds gossip no syncs.
                 self.routes_changed |= self.state.routes.learn_build(store, syncs.sender.is_none());

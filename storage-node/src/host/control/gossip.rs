@@ -12,7 +12,7 @@ use strata_base::StoreId;
 
 impl Control {
     pub(crate) fn gossip<T>(&mut self, cx: &mut ControlContext<'_, T>) {
-        let (routes, led) = self.settled_leaders(cx.shards);
+        let ((routes, led), sizes) = (self.settled_leaders(cx.shards), self.watch_quotas(cx));
         let (time_ms, wall_ms, life) = (self.state.clock.told_ms(cx.env.now), cx.env.now.wall_ms, LifeId(self.state.life));
         let (mut news, mut archive) = (cx.archive.news.as_ref(), cx.archive.gossip.clone());
         archive.sighting.iter_mut().for_each(|sighting| sighting.age_ms += cx.env.now.monotonic_ms - cx.archive.sent_ms);
@@ -28,7 +28,10 @@ impl Control {
             let gossip = PeerMessage::Gossip { wall_ms, routes, life, registered, sighting, horizon, log_objects };
             cx.env.queue_message(store, gossip.of_archive(cx.archive.memory.epoch));
             let syncs = self.sync_gossip(cx, store);
-            cx.env.queue_message(store, PeerMessage::Standing { time_ms, led: led.clone(), syncs, disk: self.disks.gossip() });
+            cx.env.queue_message(
+                store,
+                PeerMessage::Standing { time_ms, led: led.clone(), syncs, disk: self.disks.gossip(), sizes: sizes.clone() },
+            );
         }
     }
 

@@ -143,7 +143,16 @@ mod tests {
         let mut host = host_over_log(Arc::default());
         order(&mut host, 1, OrderKind::Join);
         assert!(!host.state_mut().may_replicate_with(PEER));
-        hear(&mut host, PeerMessage::Standing { time_ms: None, led: Vec::new(), syncs: SyncGossip::default(), disk: Default::default() });
+        hear(
+            &mut host,
+            PeerMessage::Standing {
+                time_ms: None,
+                led: Vec::new(),
+                syncs: SyncGossip::default(),
+                disk: Default::default(),
+                sizes: Vec::new(),
+            },
+        );
         assert!(host.state_mut().may_replicate_with(PEER));
     }
 

@@ -194,6 +194,7 @@ impl Control {
             catalog: Catalog::clone(catalog),
             closed: self.state.routes.closed().clone(),
             load: None,
+            at_quota: self.state.tables_at_quota.clone(),
         })
     }
 }

@@ -64,6 +64,8 @@ pub(super) struct Replica<T> {
     pub(super) uses: Option<Arc<Uses>>,
     /// Where commands are counted, while it leads and serves.
     pub(super) load: Option<Arc<LoadCounter>>,
+    /// Its last measurement for a quota of storage.
+    pub(super) size: Option<crate::host::ShardSize>,
     /// The last entry applied that holds commands; too late rather than too early.
     pub(super) last_write: u64,
     /// The documents that the shard agreed on last.
@@ -97,6 +99,7 @@ impl<T> Replica<T> {
             lead: Lead::Not,
             uses: None,
             load: None,
+            size: None,
             last_write: 0,
             agreed: BTreeMap::new(),
             compared: None,
@@ -110,6 +113,11 @@ impl<T> Replica<T> {
             damage: DamageState::default(),
             repair: RepairState::default(),
         }
+    }
+
+    /// Its table, also while it has no descriptor.
+    pub(super) fn table(&self, node: &crate::host::node_state::NodeState) -> strata_base::TableId {
+        self.descriptor.as_ref().map_or_else(|| node.table_of(self.shard), |descriptor| descriptor.table)
     }
 
     /// What the other machines see of it.
@@ -137,6 +145,7 @@ impl<T> Replica<T> {
             proposed: self.writes.last_proposed(),
             applied: self.applied,
             last_write: self.last_write,
+            size: self.size.filter(|_| self.group.is_leader()),
             backlog: self.backlog,
             agreed: self.agreed.iter().filter_map(|(kind, last)| Some((*kind, last.in_archive(*kind, cx.shared.archive_epoch)?))).collect(),
             archived: self.archive.archived(),

@@ -3,13 +3,14 @@
 pub(super) mod first_checkpoint;
 mod load;
 pub(super) mod loops;
+pub(super) mod quota;
 mod report;
 
 use super::replica::Lead;
 use crate::{
     agreement::{Agreed, AgreementKind},
     descriptor::{Applied, Descriptor, LastSplit, fork_of},
-    host::{Led, node_state::NodeState},
+    host::{Led, ShardSize, node_state::NodeState},
 };
 use first_checkpoint::is_archived_at_all;
 use std::{
@@ -126,6 +127,8 @@ pub(crate) struct ReplicaStatus {
     pub(crate) is_unknown_to_archive: bool,
     /// What its loop has left to do after a split.
     pub(crate) split_work: Option<SplitWork>,
+    /// Set if it leads, and its table has a quota of storage.
+    pub(crate) size: Option<ShardSize>,
 }
 
 impl ReplicaStatus {

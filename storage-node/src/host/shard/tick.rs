@@ -5,6 +5,7 @@ use super::{
     catch_up::note_caught_up,
     lifecycle::{damage, divergence, recovery, repair, split},
     raft::memory,
+    status::quota,
     write::{expiry::expiry_steps_per_shard, holds, trim},
 };
 use crate::limits;
@@ -37,6 +38,7 @@ impl<T> ShardTurn<'_, T> {
         }
         if tick.is_multiple_of(limits::MAINTENANCE_TICKS) {
             self.truncate_logs();
+            self.replicas.values_mut().for_each(|replica| quota::measure(replica, self.cx.node));
             self.replicas.values().flat_map(|replica| &replica.load).for_each(|load| load.advance(self.cx.env.now.monotonic_ms));
         }
         self.cx.env.write_event_log();

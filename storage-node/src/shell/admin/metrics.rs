@@ -196,6 +196,12 @@ pub const METRICS: &[Metric<Scrape>] = &[
     Metric::gauge("strata_client_connections", &[], "Open client connections.", |node, out| {
         out.set(node.counters.connected.load(Relaxed));
     }),
+    Metric::counter("strata_quota_delayed_commands_total", &[], "Commands that the quota of their table has delayed.", |node, out| {
+        out.set(node.counters.delayed.load(Relaxed));
+    }),
+    Metric::gauge("strata_quota_full_tables", &[], "Tables that have reached their quota of storage.", |node, out| {
+        out.set(node.report.tables.as_ref().map_or(0, |tables| tables.at_quota.len() as u64));
+    }),
     Metric::counter("strata_client_connections_refused_total", &[], "Connections refused because there were too many.", |node, out| {
         out.set(node.counters.refused.load(Relaxed));
     }),

@@ -259,7 +259,7 @@ impl Connection {
                 }
             }
             let call = match self.understand(arguments) {
-                Some(Ok(call)) if !self.is_in_table(&pipeline) => Box::pin(self.enter_table(call, &mut pipeline, output)).await?,
+                Some(Ok(call)) if self.needs_admission(&pipeline) => Box::pin(self.admit_to_table(call, &mut pipeline, output)).await?,
                 Some(understood) => understood,
                 None => break,
             };

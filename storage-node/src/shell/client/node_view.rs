@@ -72,6 +72,10 @@ pub struct ClientCounters {
     pub transactions: super::router::TransactionCounts,
     /// Where commands have met such transactions, on the shards that it leads.
     pub conflicts: conflicts::Conflicts,
+    /// What is left of the tables' quotas of commands and written bytes.
+    pub buckets: Mutex<crate::pipeline::rate::Buckets>,
+    /// Commands that those have delayed so far.
+    pub delayed: AtomicU64,
     /// How long commands took.
     pub latencies: Latencies,
 }

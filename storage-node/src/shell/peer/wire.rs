@@ -3,7 +3,7 @@
 use crate::{
     host::{
         DiskGossip, Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage,
-        SyncGossip,
+        ShardSize, SyncGossip,
     },
     limits,
     pipeline::retry::Tag,
@@ -51,7 +51,7 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
             })
         }
         PeerMessage::Received { shard, peer, term, index } => Kind::Received(proto::Received { shard: shard.0, peer: peer.0, term, index }),
-        PeerMessage::Standing { time_ms, led, syncs, disk } => Kind::Standing(standing_to_wire(time_ms, led, syncs, disk)),
+        PeerMessage::Standing { time_ms, led, syncs, disk, sizes } => Kind::Standing(standing_to_wire(time_ms, led, syncs, disk, sizes)),
         PeerMessage::Health(notice) => Kind::ReplicaHealth(health_to_wire(notice)),
         PeerMessage::History(check) => Kind::HistoryCheck(history_to_wire(check)),
         PeerMessage::Confirm { round, leads } => Kind::Confirm(leads_to_wire(round, leads)),
@@ -231,18 +231,32 @@ pub(super) fn tag_from_wire(proto::Tag { connection, batch, number, sent_ms, is_
     Tag { id: RequestId { connection, batch, number: number as u16, sent_ms }, is_retry }
 }
 
-fn standing_to_wire(time_ms: Option<u64>, led: Vec<Led>, syncs: SyncGossip, disk: DiskGossip) -> proto::Standing {
+fn standing_to_wire(time_ms: Option<u64>, led: Vec<Led>, syncs: SyncGossip, disk: DiskGossip, sizes: Vec<ShardSize>) -> proto::Standing {
+    let size = |ShardSize { shard, last_slot, bytes }| proto::ShardSize { shard: shard.0, last_slot: last_slot.into(), bytes };
+    let sizes = sizes.into_iter().map(size).collect();
     let DiskGossip { sync_micros, is_slow: is_disk_slow } = disk;
     let point = |SyncPoint { boot, number }| proto::SyncPoint { boot, number };
     let (sender_sync, receiver_sync) = (syncs.sender.map(point), syncs.receiver.map(point));
-    proto::Standing { time_ms, led: led.into_iter().map(led_to_wire).collect(), sender_sync, receiver_sync, sync_micros, is_disk_slow }
+    proto::Standing {
+        time_ms,
+        led: led.into_iter().map(led_to_wire).collect(),
+        sender_sync,
+        receiver_sync,
+        sync_micros,
+        is_disk_slow,
+        sizes,
+    }
 }
 
 fn standing_from_wire(standing: proto::Standing) -> PeerMessage {
     let point = |proto::SyncPoint { boot, number }| SyncPoint { boot, number };
     let syncs = SyncGossip { sender: standing.sender_sync.map(point), receiver: standing.receiver_sync.map(point) };
     let disk = DiskGossip { sync_micros: standing.sync_micros, is_slow: standing.is_disk_slow };
-    PeerMessage::Standing { time_ms: standing.time_ms, led: standing.led.into_iter().map(led_from_wire).collect(), syncs, disk }
+    let size = |proto::ShardSize { shard, last_slot, bytes }| {
+        Some(ShardSize { shard: ShardId(shard), last_slot: last_slot.try_into().ok()?, bytes })
+    };
+    let sizes = standing.sizes.into_iter().filter_map(size).collect();
+    PeerMessage::Standing { time_ms: standing.time_ms, led: standing.led.into_iter().map(led_from_wire).collect(), syncs, disk, sizes }
 }
 
 fn led_to_wire(led: Led) -> proto::Led {

@@ -73,6 +73,9 @@ fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, reserve_bytes: u64, cl
             tracing::warn!(%error, "cannot free the space of the other half of a split");
             disowned_due_ms = clock.monotonic_ms() + DISOWNED_RETRY_MILLIS;
         }
+        if let Err(error) = tablets.flush_for_quotas(&measure) {
+            tracing::warn!(%error, "cannot flush a table with a quota; its size is out of date");
+        }
         tablets.estimate_halves();
         tablets.find_largest_rows(ROW_SCAN_BYTES);
         if let Err(error) = tablets.flush_tombstones() {

@@ -42,8 +42,10 @@ pub(crate) fn draw_splits(options: &mut Options, planted: Option<Planted>, rng: 
         // The client of the named table could not tell lost writes from a wrong table, and a lone survivor cannot outvote a wrong clock.
         options.loses_quorum = options.operator.is_some() && !options.has_table && options.time_is_sound && !options.skew_stays;
         options.is_lost_amid &= !options.loses_quorum;
-        // Simulated shards are so small that a split would end before the next pass.
-        options.trim_micros = (options.operator.is_some() && planted.is_none() && rng.u8(..4) > 0).then(|| rng.u64(2 * SECOND..8 * SECOND));
+        // Simulated shards are so small that a split would otherwise end before the next pass.
+        if options.operator.is_some() && planted.is_none() && rng.bool() {
+            (options.splits, options.trim_micros) = (Some(3), Some(rng.u64(3 * SECOND..5 * SECOND)));
+        }
     }
     if matches!(planted.and_then(Planted::rule), Some(Mistake::SharedSegmentDeleted | Mistake::LentSegmentDetached)) {
         (options.cold_after_millis, options.retention_millis) = (Some(256), Some(500));
@@ -85,6 +87,13 @@ pub(crate) fn draw_slow_disks(options: &mut Options, faults: &mut Vec<TimedFault
         let fault = Fault::SlowDisk { node: rng.usize(..options.nodes), micros: rng.u64(4 * SECOND..10 * SECOND) };
         faults.push(TimedFault { at_micros: rng.u64(..=options.trouble_micros / 2), fault });
     }
+}
+
+/// Gives a quarter of the runs with operators a quota, which takes effect if they reach its level.
+pub(crate) fn draw_quota(options: &mut Options, planted: Option<Planted>, rng: &mut Rng) {
+    let is_needed = planted == Some(Planted::Rule(Mistake::QuotaRefusesDeletes));
+    options.has_quota = options.operator.is_some() && (is_needed || (planted.is_none() && rng.u8(..4) == 0));
+    options.starts_at_newest_level |= is_needed && options.has_quota;
 }
 
 /// Chooses whether the applications run, and the durability of the default table.

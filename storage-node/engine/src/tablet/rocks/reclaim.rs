@@ -1,4 +1,4 @@
-//! Frees the space of deleted and overwritten data on a disk that is short of it.
+//! Frees the space of deleted and overwritten data on a disk that is short of it, and in a table that has reached its quota.
 //!
 //! ```text
 //! flush the tombstones ─► merge them with what they delete ─► move the live values out of the oldest blob files
@@ -95,12 +95,26 @@ pub(super) struct SpaceState {
     credit_bytes: AtomicU64,
     /// Table files that a split has failed to divide.
     indivisible: Mutex<BTreeSet<String>>,
+    /// See [`Tablet::set_quota`].
+    unflushed_bytes_max: AtomicU64,
+    is_at_quota: AtomicBool,
 }
 
 impl SpaceState {
     pub(super) fn new() -> SpaceState {
-        let (is_cramped, deleted_ranges, indivisible) = Default::default();
-        SpaceState { is_cramped, deleted_ranges, credit_bytes: AtomicU64::new(OPENING_CREDIT_BYTES), indivisible }
+        let (is_cramped, deleted_ranges, indivisible, is_at_quota) = Default::default();
+        let (credit_bytes, unflushed_bytes_max) = (AtomicU64::new(OPENING_CREDIT_BYTES), AtomicU64::new(u64::MAX));
+        SpaceState { is_cramped, deleted_ranges, credit_bytes, indivisible, unflushed_bytes_max, is_at_quota }
+    }
+
+    pub(super) fn set_quota(&self, unflushed_bytes_max: u64, is_reached: bool) {
+        self.unflushed_bytes_max.store(if is_reached { 0 } else { unflushed_bytes_max }, Relaxed);
+        self.is_at_quota.store(is_reached, Relaxed);
+    }
+
+    /// The disk as the tablet sees it. At its quota it has nothing to spare, however much room there is for the steps.
+    fn view_of(&self, space: DiskSpace) -> DiskSpace {
+        DiskSpace { reserve_bytes: space.reserve_bytes.max(if self.is_at_quota.load(Relaxed) { space.free_bytes } else { 0 }), ..space }
     }
 
     pub(super) fn is_cramped(&self) -> bool {
@@ -115,16 +129,26 @@ impl SpaceState {
 impl RocksTabletStore {
     /// Flushes every tablet that was written to, if there is room for that. Waits for the disk.
     pub fn flush_within(&self, measure: &dyn Fn() -> DiskSpace) -> Result<(), EngineError> {
+        self.flush_above(measure, |_| 0)
+    }
+
+    /// Likewise for the tablets whose [quotas](Tablet::set_quota) ask for it.
+    pub fn flush_for_quotas(&self, measure: &dyn Fn() -> DiskSpace) -> Result<(), EngineError> {
+        self.flush_above(measure, |tablet| tablet.space.unflushed_bytes_max.load(Relaxed))
+    }
+
+    fn flush_above(&self, measure: &dyn Fn() -> DiskSpace, bytes_max: impl Fn(&RocksTablet) -> u64) -> Result<(), EngineError> {
         // A flush writes up to five files, however little they hold.
         const OVERHEAD_BYTES: u64 = 1 << 20;
-        let is_wanted = |bytes: u64| bytes > 0 && measure().fits(bytes + OVERHEAD_BYTES);
-        self.compactable().filter(|tablet| is_wanted(tablet.unflushed_bytes())).map(|tablet| tablet.flush()).fold(Ok(()), Result::and)
+        let is_wanted = |bytes: u64, bytes_max: u64| bytes > bytes_max && measure().fits(bytes + OVERHEAD_BYTES);
+        let wanted = self.compactable().filter(|tablet| is_wanted(tablet.unflushed_bytes(), bytes_max(tablet)));
+        wanted.map(|tablet| tablet.flush()).fold(Ok(()), Result::and)
     }
 
     /// Takes the next steps in every tablet for which the disk is short of space, and returns whether there were any. Waits for the disk.
     pub fn reclaim(&self, measure: &dyn Fn() -> DiskSpace) -> Result<bool, EngineError> {
         // One tablet that fails does not keep the others from their turn.
-        let outcomes: Vec<_> = self.compactable().map(|tablet| tablet.reclaim(measure)).collect();
+        let outcomes: Vec<_> = self.compactable().map(|tablet| tablet.reclaim(&|| tablet.space.view_of(measure()))).collect();
         outcomes.into_iter().try_fold(false, |any, outcome| outcome.map(|has_worked| any || has_worked))
     }
 }

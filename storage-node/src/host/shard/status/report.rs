@@ -77,7 +77,7 @@ fn report<T>(replica: &Replica<T>, env: &Env<T>, node: &NodeState) -> ShardRepor
     let counts = replica.applied.counts.total();
     ShardReport {
         shard: replica.shard,
-        table: descriptor.map_or(node.table_of(replica.shard), |descriptor| descriptor.table),
+        table: replica.table(node),
         slots: replica.slots(),
         shard_epoch: descriptor.map_or(Epoch(0), |descriptor| descriptor.epoch),
         peer: own,

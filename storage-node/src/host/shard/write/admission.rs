@@ -1,9 +1,12 @@
-//! Which writes a node refuses, and why: a full disk, a full archive log, or an archive that somebody else continues.
+//! Which writes a node refuses, and why: a full disk, a full archive log, a table at its quota, or an archive that somebody else continues.
 
 use super::prefetch::Purpose;
 use crate::host::shard::context::LoopContext;
 use strata_archive::write::log::Fence;
-use strata_base::planted::{Mistake, planted};
+use strata_base::{
+    TableId,
+    planted::{Mistake, planted},
+};
 use strata_kv::{
     ErrorReply,
     command::{Run, Spec},
@@ -28,7 +31,7 @@ impl<T> LoopContext<'_, T> {
         has_room && !self.archive.is_behind()
     }
 
-    pub(super) fn refusals(&self) -> Refusals {
+    pub(super) fn refusals(&self, table: TableId) -> Refusals {
         let (of_writes, is_fenced) = match self.archive.memory.fence {
             Some(Fence::TakenOver) if planted(Mistake::TakeoverIgnored) => (None, false),
             Some(Fence::TakenOver) => (Some(TAKEN_OVER), true),
@@ -46,7 +49,7 @@ impl<T> LoopContext<'_, T> {
         } else {
             Some(&BELOW_RESERVE)
         };
-        Refusals { of_writes, is_fenced, shortage }
+        Refusals { of_writes, is_fenced, shortage, is_at_quota: self.node.tables_at_quota.contains(&table) }
     }
 }
 
@@ -57,7 +60,9 @@ pub(crate) struct Refusals {
     /// Whether that is because somebody else continues the archive.
     is_fenced: bool,
     /// Those that may grow the data.
-    pub(super) shortage: Option<&'static Shortage>,
+    shortage: Option<&'static Shortage>,
+    /// Whether the table has reached its quota of storage.
+    is_at_quota: bool,
 }
 
 /// Whether a command asks to write. A transaction across shards does so by its Holds, and must then be able to end.
@@ -66,7 +71,17 @@ pub(super) fn begins_write(command: &Spec) -> bool {
 }
 
 impl Refusals {
+    /// Why a command may not add data. A standby must take all that its primary has, and users belong to all tables.
+    pub(super) fn shortage_of(&self, command: &Spec) -> Option<&'static Shortage> {
+        let is_at_quota = self.is_at_quota && !matches!(command.name, "mirror|apply" | "shared|change");
+        // The stricter one counts.
+        self.shortage.filter(|shortage| !(is_at_quota && shortage.has_room_for_scripts)).or(is_at_quota.then_some(&AT_QUOTA))
+    }
+
     pub(crate) fn of(&self, command: &Spec) -> Option<ErrorReply> {
+        if self.is_at_quota && command.is_write() && planted(Mistake::QuotaRefusesDeletes) {
+            return Some(QUOTA_REACHED);
+        }
         let of_writes = self.of_writes.clone().filter(|_| match command.run {
             Run::Step(kind) if self.is_fenced => !kind.only_reads(),
             _ => begins_write(command),
@@ -75,7 +90,7 @@ impl Refusals {
         let is_script = || matches!(command.name, "eval" | "evalsha" | "fcall" | "fcall|write");
         let is_exempt = |shortage: &Shortage| is_script() || (command.name == HOLD_OF_SCRIPT && shortage.has_room_for_scripts);
         of_writes.or_else(|| {
-            self.shortage.filter(|shortage| command.denies_oom() && !is_exempt(shortage)).map(|shortage| shortage.error.clone())
+            self.shortage_of(command).filter(|shortage| command.denies_oom() && !is_exempt(shortage)).map(|shortage| shortage.error.clone())
         })
     }
 }
@@ -83,6 +98,10 @@ impl Refusals {
 static BELOW_RESERVE: Shortage = Shortage { error: DISK_FULL, has_room_for_scripts: true };
 static FAR_BELOW_RESERVE: Shortage = Shortage { error: DISK_FULL, has_room_for_scripts: false };
 static ARCHIVE_AT_BOUND: Shortage = Shortage { error: ARCHIVE_FULL, has_room_for_scripts: false };
+static AT_QUOTA: Shortage = Shortage { error: QUOTA_REACHED, has_room_for_scripts: false };
+
+const QUOTA_REACHED: ErrorReply =
+    ErrorReply::fixed("OOM command not allowed when the table has reached its quota.storage: delete data, or raise that quota");
 
 const TAKEN_OVER: ErrorReply = ErrorReply::fixed(
     "MISCONF writes are disabled: another node or cluster has taken the archive's path over; use that one, or restore from the archive",
@@ -121,7 +140,7 @@ mod tests {
     #[test]
     fn only_the_entries_that_a_node_proposes_spend_its_ration() {
         let mut leader = Leader::new();
-        let refusal = |leader: &mut Leader| leader.host.shards().cx.refusals().of_writes;
+        let refusal = |leader: &mut Leader| leader.host.shards().cx.refusals(TableId::DEFAULT).of_writes;
         leader.run(&format!("SET key {}", "v".repeat(300 << 10)));
         let disk = &mut leader.host.state_mut().disk;
         (disk.total_bytes, disk.reserve_bytes, disk.free_bytes) = (1 << 30, 256 << 20, 100 << 20);
@@ -138,10 +157,21 @@ mod tests {
     fn just_below_the_reserve_a_transaction_may_add_data_only_as_a_script_may() {
         let of = |shortage: &'static Shortage, name: &str| {
             let hold = strata_kv::connection::transaction::call_of(&[name.to_owned().into()]).expect("it is a step");
-            Refusals { of_writes: None, is_fenced: false, shortage: Some(shortage) }.of(hold.spec).is_some()
+            Refusals { of_writes: None, is_fenced: false, shortage: Some(shortage), is_at_quota: false }.of(hold.spec).is_some()
         };
         assert_eq!(["hold|write", HOLD_OF_SCRIPT, "hold|grow"].map(|name| of(&BELOW_RESERVE, name)), [false, false, true]);
         assert_eq!(["hold|write", HOLD_OF_SCRIPT, "hold|grow"].map(|name| of(&FAR_BELOW_RESERVE, name)), [false, true, true]);
+    }
+
+    #[test]
+    fn a_table_at_its_quota_refuses_only_what_its_own_clients_add() {
+        let mut host = host_with_voters(1);
+        host.state_mut().tables_at_quota.insert(TableId(1));
+        let cx = host.shards().cx;
+        let mirror = lookup(b"mirror").and_then(|spec| spec.subcommand(b"apply")).expect("a command");
+        let of = |table, name: &str| cx.refusals(TableId(table)).of(lookup(name.as_bytes()).expect("a command"));
+        assert_eq!(["set", "del", "lpop", "flushall", "get"].map(|name| of(1, name)), [Some(QUOTA_REACHED), None, None, None, None]);
+        assert_eq!((of(0, "set"), cx.refusals(TableId(1)).of(mirror)), (None, None));
     }
 
     #[test]
@@ -155,7 +185,7 @@ mod tests {
             node.common.written_bytes.store(written_mib << 20, Relaxed);
             node.common.proposed_bytes.store(written_mib << 20, Relaxed);
             let cx = host.shards().cx;
-            let of = |name: &str| cx.refusals().of(lookup(name.as_bytes()).expect("a command"));
+            let of = |name: &str| cx.refusals(TableId::DEFAULT).of(lookup(name.as_bytes()).expect("a command"));
             assert!(of("set").is_some() && of("get").is_none());
             for name in ["del", "flushall", "eval"] {
                 assert_eq!(of(name), refusal, "{name} with {free_mib} MiB");

@@ -195,7 +195,7 @@ impl<T> Replica<T> {
 
     fn evaluate_round(&mut self, cx: &mut LoopContext<'_, T>, bounds: RoundBounds) -> Option<RoundResult<T>> {
         let tablet = self.tablet.clone()?;
-        let (refusals, mut result) = (cx.refusals(), RoundResult::new());
+        let (refusals, mut result) = (cx.refusals(self.table(cx.node)), RoundResult::new());
         let mut slice = TimeSlice::new(cx.env.settings.script_clock, cx.shared.preempted.len());
         while result.bytes < bounds.entry_bytes
             && !cx.preempt_if_late(self.shard, &mut slice)
@@ -232,7 +232,7 @@ impl<T> Replica<T> {
             }
             (Verdict::Evaluate, _) => {
                 let mut facts = cx.facts_on_loop(self, queued.random);
-                (facts.shortage, facts.request) = (refusals.shortage, queued.request());
+                (facts.shortage, facts.request) = (refusals.shortage_of(queued.command.call.spec), queued.request());
                 Uses::tell(self.uses.as_ref(), hlc, &mut facts);
                 match self.evaluate_in_memory(cx, tablet, &queued, (hlc, facts)) {
                     Ok((reply, evaluation)) => self.conclude(cx, result, (hlc, queued, refusal.map_or(reply, Reply::Error)), evaluation),

@@ -1,9 +1,13 @@
-//! The table of a connection: that of its user, and its successor when it is replaced.
+//! The table of a connection: that of its user, its quotas of commands and bytes, and its successor when it is replaced.
 
 use super::{Connection, Pipeline};
-use crate::{limits, routes::RouteTable};
+use crate::{limits, routes::RouteTable, shell::runtime::deadline};
 use bytes::{Bytes, BytesMut};
-use std::io;
+use std::{
+    io,
+    sync::{PoisonError, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 use strata_kv::{
     ErrorReply, Reply,
     command::{Call, Run},
@@ -20,18 +24,54 @@ impl Connection {
         self.session.port == Port::Plain && self.router.spans_shards(routes)
     }
 
-    /// Whether the router has the table that the session's calls are for.
-    pub(super) fn is_in_table(&self, pipeline: &Pipeline) -> bool {
-        self.wanted_table() == self.router.table_name() && self.router.table(&pipeline.batch.routes).is_some()
+    /// Whether a call must go through [`Connection::admit_to_table`].
+    pub(super) fn needs_admission(&self, pipeline: &Pipeline) -> bool {
+        !self.is_in_table(pipeline) || self.router.rate_quota(&pipeline.batch.routes).is_some()
     }
 
-    /// Turns to the table that an admitted call is for; what is under way is answered first.
-    pub(super) async fn enter_table(
+    /// Enters the table of a call, and waits for its quotas. No deadline of a command runs meanwhile.
+    pub(super) async fn admit_to_table(
         &mut self,
         call: Call,
         pipeline: &mut Pipeline,
         output: &mut BytesMut,
     ) -> io::Result<Result<Call, ErrorReply>> {
+        let entered = if self.is_in_table(pipeline) { Ok(call) } else { self.enter_table(call, pipeline, output).await? };
+        let (Ok(call), Some(quota)) = (&entered, self.router.rate_quota(&pipeline.batch.routes)) else { return Ok(entered) };
+        // The calls of a transaction count as they are queued. A mirror must keep up with what the other cluster has admitted.
+        if matches!(call.spec.run, Run::Connection(_) | Run::Exec) || call.spec.name.starts_with("mirror|") {
+            return Ok(entered);
+        }
+        let written_bytes = if call.spec.is_write() { call.arguments.iter().map(Bytes::len).sum() } else { 0 };
+        let (counters, now) = (&self.node.counters, Duration::from_micros(self.node.clock.micros()));
+        let taken = counters.buckets.lock().unwrap_or_else(PoisonError::into_inner).take(quota, written_bytes, now);
+        match taken {
+            Ok(Duration::ZERO) => {}
+            Ok(delay) => {
+                counters.delayed.fetch_add(1, Relaxed);
+                let until = deadline::after(delay);
+                self.answer(pipeline, output).await?;
+                self.socket.send(output).await?;
+                deadline::wait_until(until).await;
+                // Its routes are as old as the delay.
+                pipeline.end(&self.router);
+            }
+            Err(refusal) => {
+                self.session.refuse();
+                self.node.statistics.reject(Some(call.spec), &refusal);
+                return Ok(Err(refusal));
+            }
+        }
+        Ok(entered)
+    }
+
+    /// Whether the router has the table that the session's calls are for.
+    fn is_in_table(&self, pipeline: &Pipeline) -> bool {
+        self.wanted_table() == self.router.table_name() && self.router.table(&pipeline.batch.routes).is_some()
+    }
+
+    /// Turns to the table that an admitted call is for; what is under way is answered first.
+    async fn enter_table(&mut self, call: Call, pipeline: &mut Pipeline, output: &mut BytesMut) -> io::Result<Result<Call, ErrorReply>> {
         let name = self.wanted_table().clone();
         let is_same_name = name == *self.router.table_name();
         self.answer(pipeline, output).await?;

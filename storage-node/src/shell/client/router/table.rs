@@ -51,6 +51,13 @@ impl Router {
         self.table.id.is_some_and(|id| routes.catalog().spans_shards(id))
     }
 
+    /// The table and its quota, if that limits commands or written bytes.
+    pub fn rate_quota(&self, routes: &RouteTable) -> Option<(TableId, strata_node_api::Quota)> {
+        let id = self.table.id?;
+        let quota = routes.catalog().quota_of(id)?;
+        quota.commands_per_second.or(quota.write_bytes_per_second).map(|_| (id, *quota))
+    }
+
     /// The shards of its table; none where another table, or none, has the name by these routes.
     pub fn table<'a>(&self, routes: &'a RouteTable) -> Option<TableRoutes<'a>> {
         routes.table(&self.table.name).filter(|table| Some(table.id) == self.table.id)

@@ -1,0 +1,16 @@
+# refused: quota.writeBytesPerSecondPerNode is not a size: write a whole number above zero with a unit, such as 10Mi
+apiVersion: strata.dev/v1alpha1
+kind: KVCluster
+metadata:
+  name: refused
+spec:
+  version: 0.1.0
+  nodes: 3
+  zones:
+  - a
+  - b
+  - c
+  storage:
+    size: 20Gi
+  quota:
+    writeBytesPerSecondPerNode: 10MB
