@@ -16,9 +16,17 @@ use std::{
 const FAMILIES: [TabletFamily; 2] = [TabletFamily::Meta, TabletFamily::Data];
 
 impl RocksTabletStore {
-    /// Compacts the disowned ranges of every tablet that has no key left in them. After a failure, the next call tries again. Waits for the disk.
+    /// Compacts the disowned ranges of one tablet that has no key left in them. Only one, so that the caller's other work gets its turn.
+    /// A tablet that fails is passed over, and the next call tries it again. Waits for the disk.
     pub fn compact_disowned(&self, measure: &dyn Fn() -> DiskSpace) -> Result<(), EngineError> {
-        self.compactable().map(|tablet| tablet.compact_disowned(measure)).fold(Ok(()), Result::and)
+        let mut outcome = Ok(());
+        for tablet in self.compactable().filter(|tablet| tablet.has_disowned()) {
+            outcome = outcome.and(tablet.compact_disowned(measure));
+            if !tablet.has_disowned() {
+                break;
+            }
+        }
+        outcome
     }
 }
 
