@@ -406,7 +406,7 @@ pub const QUOTA_UNFLUSHED_BYTES_MIN: u64 = 1 << 20;
 pub const QUOTA_BURST_MILLIS: u64 = 100;
 
 /// Maximum time for which such a quota delays a command, in milliseconds. One that would wait longer is refused.
-pub const QUOTA_DELAY_MILLIS_MAX: u64 = 10_000;
+pub const QUOTA_DELAY_MILLIS_MAX: u64 = COMMAND_DEADLINE_MILLIS;
 
 /// Ticks after which a member that keeps up has on disk what was committed: more than a check of the quorum, during which nobody counts as heard.
 pub const LAG_TICKS_MAX: u64 = 20;

@@ -36,7 +36,7 @@
 //! | another node | a leader refuses instead of waiting, and its own clients cannot fill the pools of forwarded commands |
 //! | its client, or room to read ahead | stalled clients are evicted until they hold less than any floor |
 //!
-//! What a client may keep for ever is in [`Pool::Sessions`], where nobody waits.
+//! What a client may keep for ever, or while a quota delays it, is in [`Pool::Sessions`], where nobody waits.
 
 mod account;
 mod ledger;

@@ -4,6 +4,7 @@ mod catalog;
 mod recovery;
 mod split;
 mod stream;
+mod tables;
 
 use super::{process::ProcessCluster, wait};
 use crate::failure::Failure;

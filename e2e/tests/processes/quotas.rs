@@ -1,6 +1,5 @@
 //! A table at its quotas, beside one without any.
 
-use crate::tables::serve;
 use futures_util::future::try_join_all;
 use std::{
     cell::Cell,
@@ -26,7 +25,7 @@ const DEADLINE: Duration = Duration::from_secs(90);
 async fn start(scene: &mut Scene, quota: Quota) -> Result<(), Failure> {
     scene.cluster.bootstrap().await?;
     scene.cluster.raise_level().await?;
-    serve(scene, &mut scene.cluster.catalog().await, "tenant", SlotRange::split_evenly(3)).await?;
+    scene.cluster.serve_table(&mut scene.cluster.catalog().await, "tenant", SlotRange::split_evenly(3)).await?;
     scene.cluster.change_catalog(|catalog| catalog.quotas = [("tenant".to_owned(), quota)].into()).await
 }
 
@@ -88,6 +87,23 @@ fn a_table_at_its_quota_of_storage_refuses_growth_until_keys_are_deleted() -> Re
         say(format!("refused after {keys} keys; three quarters were deleted, and the refusal ended after {:.0?}", begun.elapsed()));
         wait::until(DEADLINE, "a write is taken", async || client.expect("SET a 1", "OK").await.map_err(|failure| failure.to_string()))
             .await
+    })
+}
+
+#[test]
+fn a_delayed_write_ends_with_its_connection_and_a_large_transaction_passes() -> Result<(), Failure> {
+    play("a_delayed_write_ends_with_its_connection_and_a_large_transaction_passes", Options::three_nodes(1), async |scene| {
+        start(scene, Quota { write_bytes_per_second: NonZeroU64::new(1_000_000), ..Quota::default() }).await?;
+        let large = format!("APPEND large {}", "v".repeat(1_500_000));
+        let (mut client, mut leaving) = (tenant(scene, 0).await?, tenant(scene, 0).await?);
+        client.expect(&large, "1500000").await?;
+        // The reply to PING comes when the write begins to wait.
+        leaving.send(&["PING", "SET key old"]).await?;
+        leaving.read().await?;
+        drop(leaving);
+        tenant(scene, 1).await?.expect("SET key new", "OK").await?;
+        client.run(&["MULTI", &large, &large, "EXEC"]).await?;
+        client.expect_each(&[("STRLEN large", "4500000"), ("GET key", "new")]).await
     })
 }
 

@@ -283,7 +283,7 @@ impl<'a> View<'a> {
         self.overlay.rewind();
         self.markers.forget();
         self.effects.clear();
-        (self.notes.unnamed, self.access.change) = (None, None);
+        (self.notes.unnamed, self.access.change, self.has_stored_reply) = (None, None, false);
         self.written.clear();
         self.told.clear();
         (self.effect_bytes, self.staged_bytes, self.ids, self.keys, self.expires, self.last) = (0, 0, 0, 0, 0, None);

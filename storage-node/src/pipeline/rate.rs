@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn a_crowd_is_refused_beyond_the_longest_delay_and_leaves_no_debt() {
         let mut buckets = Buckets::default();
-        assert_eq!((0..1_000).filter(|_| buckets.take(table(10, 0), 0, SECOND).is_ok()).count(), 102);
+        assert_eq!((0..1_000).filter(|_| buckets.take(table(10, 0), 0, SECOND).is_ok()).count(), 52);
         assert_eq!(buckets.take(table(10, 0), 0, SECOND), Err(TOO_MANY));
         assert_eq!(buckets.take((TableId(2), table(10, 0).1), 0, 12 * SECOND), Ok(Duration::ZERO));
         assert_eq!(buckets.0.len(), 1);

@@ -67,7 +67,10 @@ impl Watch {
             }
             let is_fast = |store: StoreId| sim.cluster.nodes.iter().any(|node| node.store() == store && node.slow_until <= now);
             let may_lead = |report: &Report| !report.disk.is_slow && report.problems.is_empty() && is_fast(report.store);
-            let has_heir = led.members.iter().any(|one| one.role == MemberRole::Voter && report_of(one.store).is_some_and(may_lead));
+            let is_whole =
+                led.members.iter().all(|one| report_of(one.store).is_some()) && led.progress.iter().all(|one| one.behind_millis.is_none());
+            let has_heir =
+                is_whole && led.members.iter().any(|one| one.role == MemberRole::Voter && report_of(one.store).is_some_and(may_lead));
             if !(has_heir && report_of(leader).is_some_and(|report| report.disk.sheds_leaders)) {
                 self.kept_since.remove(&place);
             } else if now - *self.kept_since.entry(place).or_insert(now) >= SETTLED {

@@ -3,7 +3,7 @@
 use super::{DEADLINE, Event, Program, expect_lost, json_events, lacks_tools, next_millisecond, numbers, position, read_all};
 use crate::{
     follow::servers::{ALL_TYPES, Client, Redis},
-    load, tables,
+    load,
 };
 use strata_archive::restore::Target;
 use strata_base::{ShardId, SlotRange, StreamRole::Primary, TableId};
@@ -157,7 +157,7 @@ fn a_load_ends_the_stream_of_the_table_that_it_replaces() -> Result<(), Failure>
         let (cluster, port) = (&scene.cluster, scene.cluster.ports(0).plain);
         cluster.bootstrap_archived().await?;
         cluster.set_role(Some(Primary)).await?;
-        tables::serve(scene, &mut cluster.catalog().await, "feeds", SlotRange::split_evenly(2)).await?;
+        cluster.serve_table(&mut cluster.catalog().await, "feeds", SlotRange::split_evenly(2)).await?;
         cluster.change_catalog(|catalog| catalog.streams.extend([("feeds".to_owned(), Primary)])).await?;
         let (mut client, mut blocked) = (Connection::open(port).await?, Connection::open(port).await?);
         client.run(&["SET of-default 1", "AUTH feeds secret", "XINFO STREAM __changes__", "SET old 1"]).await?;
@@ -199,5 +199,5 @@ async fn stage_load(scene: &Scene) -> Result<(), Failure> {
         catalog.tables.push(Table { id, name: "feeds".to_owned(), state: TableState::Staged, shards, load });
     });
     staged.await?;
-    tables::until_held(scene, id, plan.shards.len()).await
+    cluster.until_held(id, plan.shards.len()).await
 }

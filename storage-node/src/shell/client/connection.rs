@@ -77,6 +77,8 @@ struct Pipeline {
     libraries: scripts::CheckedLibraries,
     /// Set by the first command that goes the long way. All commands together wait no longer for a follower than one.
     follower_deadline: Option<Instant>,
+    /// The memory of requests that a quota has delayed.
+    aside: Option<crate::memory::Reservation>,
 }
 
 impl Pipeline {
@@ -84,7 +86,7 @@ impl Pipeline {
         /// Maximum number of places that are allocated on a guess, which the account does not count.
         const EXPECTED_MAX: usize = 16;
         let waiting = Vec::with_capacity(expected_commands.min(EXPECTED_MAX));
-        Pipeline { waiting, batch: Batch::new(router), libraries: Default::default(), follower_deadline: None }
+        Pipeline { waiting, batch: Batch::new(router), libraries: Default::default(), follower_deadline: None, aside: None }
     }
 
     fn has_room(&self) -> bool {
@@ -259,7 +261,9 @@ impl Connection {
                 }
             }
             let call = match self.understand(arguments) {
-                Some(Ok(call)) if self.needs_admission(&pipeline) => Box::pin(self.admit_to_table(call, &mut pipeline, output)).await?,
+                Some(Ok(call)) if self.needs_admission(&pipeline) => {
+                    Box::pin(self.admit_to_table(call, input, &mut pipeline, output)).await?
+                }
                 Some(understood) => understood,
                 None => break,
             };

@@ -124,7 +124,7 @@ impl Gauge {
         }
     }
 
-    /// Awaits memory. None if the client is evicted or killed, or has left by the end of a wait.
+    /// Awaits memory or a quota. None if the client is evicted or killed, or has left by the end of a wait.
     ///
     /// Memory that is there at once is no wait, so a client may still send its commands and close its side.
     pub(super) async fn unless_gone<T>(&self, granted: impl Future<Output = T>) -> Option<T> {

@@ -1,4 +1,5 @@
 //! The thread that starts the compactions which RocksDB would not start by itself: on a full disk, of tombstones, and of files with whole Bloom filters.
+//! Another one estimates sizes meanwhile, since a compaction may take minutes.
 
 use super::{
     clock::SystemClock,
@@ -22,10 +23,23 @@ const DISOWNED_RETRY_MILLIS: u64 = 60_000;
 /// How much of the tablets of older builds is scanned for their largest rows between two pauses, in bytes.
 const ROW_SCAN_BYTES: usize = 64 << 20;
 
-/// Starts the thread. It ends when the store is dropped, or with the process: an unfinished compaction leaves the tablet as it was.
+/// Starts the threads. They end when the store is dropped, or with the process: an unfinished compaction leaves the tablet as it was.
 pub fn start(tablets: &Arc<RocksTabletStore>, data_dir: PathBuf, reserve_bytes: u64, clock: SystemClock) -> std::io::Result<()> {
+    let (measured, folder) = (Arc::downgrade(tablets), data_dir.clone());
+    Builder::new().name("sizes".to_owned()).spawn(move || estimate(&measured, &folder, reserve_bytes))?;
     let tablets = Arc::downgrade(tablets);
     Builder::new().name("compactor".to_owned()).spawn(move || run(&tablets, &data_dir, reserve_bytes, clock)).map(drop)
+}
+
+fn estimate(tablets: &Weak<RocksTabletStore>, data_dir: &Path, reserve_bytes: u64) {
+    loop {
+        park_timeout(Duration::from_millis(limits::FILE_REWRITE_PAUSE_MILLIS));
+        let Some(tablets) = tablets.upgrade() else { return };
+        if let Err(error) = tablets.flush_for_quotas(&|| DiskSpace { free_bytes: free_bytes(data_dir), reserve_bytes }) {
+            tracing::warn!(%error, "cannot flush a table with a quota; its size is out of date");
+        }
+        tablets.estimate_halves();
+    }
 }
 
 /// Frees space for about as long as a pause lasts, if the disk is short of it. Returns whether more may be left to free.
@@ -73,10 +87,6 @@ fn run(tablets: &Weak<RocksTabletStore>, data_dir: &Path, reserve_bytes: u64, cl
             tracing::warn!(%error, "cannot free the space of the other half of a split");
             disowned_due_ms = clock.monotonic_ms() + DISOWNED_RETRY_MILLIS;
         }
-        if let Err(error) = tablets.flush_for_quotas(&measure) {
-            tracing::warn!(%error, "cannot flush a table with a quota; its size is out of date");
-        }
-        tablets.estimate_halves();
         tablets.find_largest_rows(ROW_SCAN_BYTES);
         if let Err(error) = tablets.flush_tombstones() {
             tracing::warn!(%error, "cannot flush deleted keys; scans that pass them stay slow");

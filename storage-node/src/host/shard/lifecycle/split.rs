@@ -185,7 +185,7 @@ pub(in crate::host::shard) fn work_left<T>(replica: &Replica<T>, node: &NodeStat
 
 /// What a split would give to each half. A shard that cannot split has all in the first.
 pub(in crate::host::shard) fn half_bytes<T>(replica: &Replica<T>) -> Option<[u64; 2]> {
-    let tablet = replica.tablet.as_ref().filter(|_| replica.group.is_leader())?;
+    let tablet = replica.tablet.as_ref()?;
     let Some((lower, upper)) = replica.slots().halves() else { return Some([tablet.file_bytes(), 0]) };
     tablet.estimate_bytes(&|| [lower, upper].map(ranges_of))
 }

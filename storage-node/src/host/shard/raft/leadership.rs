@@ -106,8 +106,20 @@ impl<T> Replica<T> {
     }
 
     /// Gives leadership from a slow disk to a fast one. A member that has sent it back, as an evicted one does, is passed over for a while.
+    ///
+    /// The other voters that keep up must be a quorum. Otherwise the election would wait for this disk, or for a long catch-up.
     pub(crate) fn shed(&mut self, cx: &LoopContext<'_, T>) {
-        self.hand_over(cx, |store, is_due| is_due && !cx.node.slow_peers.contains(&store) && cx.node.clock.is_right_at(cx.env.now, store));
+        let Some(descriptor) = self.descriptor.as_ref().filter(|_| self.group.is_leader()) else { return };
+        let keeps_up = |peer: &PeerId| {
+            let is_other = *peer != self.group.peer() && descriptor.voters.contains(peer);
+            is_other && self.raft.lags.behind(cx.env.tick, *peer).is_none()
+        };
+        let active = self.group.progress().into_iter().filter(|member| member.is_active).map(|member| member.peer);
+        let fit: Vec<StoreId> = active.filter(keeps_up).filter_map(|peer| descriptor.store_of(peer)).collect();
+        if 2 * fit.len() > descriptor.voters.len() {
+            let is_better = |store| !cx.node.slow_peers.contains(&store) && cx.node.clock.is_right_at(cx.env.now, store);
+            self.hand_over(cx, |store, is_due| is_due && fit.contains(&store) && is_better(store));
+        }
     }
 
     /// Begins a transfer to the best store that `may_take`. That is also told whether the store's pause after a vain handover has ended.

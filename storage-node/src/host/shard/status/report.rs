@@ -106,7 +106,7 @@ fn report<T>(replica: &Replica<T>, env: &Env<T>, node: &NodeState) -> ShardRepor
         needs_source: None,
         recoveries: descriptor.map(|descriptor| descriptor.recoveries.clone()).unwrap_or_default(),
         survivor: recovery::survivor(replica, node),
-        half_bytes: split::half_bytes(replica),
+        half_bytes: replica.group.is_leader().then(|| split::half_bytes(replica)).flatten(),
         split_work: split::work_left(replica, node),
         stream: replica.writes.stream.report(env),
         shard_loop: None,

@@ -71,6 +71,11 @@ pub(super) fn begins_write(command: &Spec) -> bool {
 }
 
 impl Refusals {
+    /// Whether long replies are stored. Where disk or archive are full, a pop must take no more room than a delete.
+    pub(super) fn has_room_for_replies(&self) -> bool {
+        self.shortage.is_none()
+    }
+
     /// Why a command may not add data. A standby must take all that its primary has, and users belong to all tables.
     pub(super) fn shortage_of(&self, command: &Spec) -> Option<&'static Shortage> {
         let is_at_quota = self.is_at_quota && !matches!(command.name, "mirror|apply" | "shared|change");

@@ -232,7 +232,8 @@ impl<T> Replica<T> {
             }
             (Verdict::Evaluate, _) => {
                 let mut facts = cx.facts_on_loop(self, queued.random);
-                (facts.shortage, facts.request) = (refusals.shortage_of(queued.command.call.spec), queued.request());
+                (facts.shortage, facts.request) =
+                    (refusals.shortage_of(queued.command.call.spec), queued.request().filter(|_| refusals.has_room_for_replies()));
                 Uses::tell(self.uses.as_ref(), hlc, &mut facts);
                 match self.evaluate_in_memory(cx, tablet, &queued, (hlc, facts)) {
                     Ok((reply, evaluation)) => self.conclude(cx, result, (hlc, queued, refusal.map_or(reply, Reply::Error)), evaluation),

@@ -178,6 +178,13 @@ impl Input {
         Some(aside)
     }
 
+    /// Likewise for a request that is delayed, and then goes on like any other: it may still be queued.
+    pub(super) fn set_aside_for_now(&mut self) -> Option<Reservation> {
+        let aside = self.set_aside();
+        self.batch_bytes = self.last_bytes + limits::COMMAND_BYTES;
+        aside
+    }
+
     fn held_bytes(&self) -> usize {
         self.batch_bytes + self.queued_bytes + self.reader.held_bytes() + self.buffer.len()
     }

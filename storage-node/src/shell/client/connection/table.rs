@@ -1,6 +1,6 @@
 //! The table of a connection: that of its user, its quotas of commands and bytes, and its successor when it is replaced.
 
-use super::{Connection, Pipeline};
+use super::{Connection, Pipeline, input::Input};
 use crate::{limits, routes::RouteTable, shell::runtime::deadline};
 use bytes::{Bytes, BytesMut};
 use std::{
@@ -13,6 +13,7 @@ use strata_kv::{
     command::{Call, Run},
     connection::{pubsub, session::Port},
 };
+use tokio::time::Instant;
 
 impl Connection {
     fn wanted_table(&self) -> &Bytes {
@@ -33,6 +34,7 @@ impl Connection {
     pub(super) async fn admit_to_table(
         &mut self,
         call: Call,
+        input: &mut Input,
         pipeline: &mut Pipeline,
         output: &mut BytesMut,
     ) -> io::Result<Result<Call, ErrorReply>> {
@@ -45,24 +47,42 @@ impl Connection {
         let written_bytes = if call.spec.is_write() { call.arguments.iter().map(Bytes::len).sum() } else { 0 };
         let (counters, now) = (&self.node.counters, Duration::from_micros(self.node.clock.micros()));
         let taken = counters.buckets.lock().unwrap_or_else(PoisonError::into_inner).take(quota, written_bytes, now);
-        match taken {
-            Ok(Duration::ZERO) => {}
-            Ok(delay) => {
-                counters.delayed.fetch_add(1, Relaxed);
-                let until = deadline::after(delay);
-                self.answer(pipeline, output).await?;
-                self.socket.send(output).await?;
-                deadline::wait_until(until).await;
-                // Its routes are as old as the delay.
-                pipeline.end(&self.router);
-            }
-            Err(refusal) => {
-                self.session.refuse();
-                self.node.statistics.reject(Some(call.spec), &refusal);
-                return Ok(Err(refusal));
-            }
+        let waited = match taken {
+            Ok(delay) if !delay.is_zero() => self.delay(deadline::after(delay), input, pipeline, output).await?,
+            taken => taken.map(drop),
+        };
+        if let Err(refusal) = &waited {
+            self.session.refuse();
+            self.node.statistics.reject(Some(call.spec), refusal);
         }
-        Ok(entered)
+        Ok(waited.and(entered))
+    }
+
+    /// Answers the commands before the last one, and holds that back. The connection is closing afterwards if its client has left.
+    async fn delay(
+        &mut self,
+        until: Instant,
+        input: &mut Input,
+        pipeline: &mut Pipeline,
+        output: &mut BytesMut,
+    ) -> io::Result<Result<(), ErrorReply>> {
+        const NO_ROOM: ErrorReply = ErrorReply::fixed(
+            "TRYAGAIN the table is above its quota, and the node has no memory for more delayed commands; the command was not executed",
+        );
+        self.answer(pipeline, output).await?;
+        self.socket.send(output).await?;
+        // Requests of other tables must not queue for memory behind it.
+        if input.has_reservation() {
+            pipeline.aside = None;
+            let Some(aside) = input.set_aside_for_now() else { return Ok(Err(NO_ROOM)) };
+            pipeline.aside = Some(aside);
+        }
+        self.node.counters.delayed.fetch_add(1, Relaxed);
+        self.session.is_closing |= self.seat.gauge.unless_gone(deadline::wait_until(until)).await.is_none();
+        // Its routes and its deadline are as old as the delay.
+        pipeline.end(&self.router);
+        pipeline.follower_deadline = None;
+        Ok(Ok(()))
     }
 
     /// Whether the router has the table that the session's calls are for.
