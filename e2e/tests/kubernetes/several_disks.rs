@@ -41,6 +41,18 @@ pub async fn the_pods_of_a_machine_are_drained_together(world: &mut World) -> Re
         .await?;
     Failure::unless(state(world).await? == before, || "a dry run has changed something".to_owned())?;
 
+    // All quorums would hold, and the operator keeps the budget closed for as long as a pod is new to DNS caches.
+    let delay_dns = async |delay: &str, allowed: u8| {
+        world.kube.patch("kvcluster", "disks", &format!(r#"{{"spec": {{"balance": {{"leaders": {{"dnsDelay": "{delay}"}}}}}}}}"#)).await?;
+        world
+            .kube
+            .kubectl(&["wait", "pdb/disks", &format!("--for=jsonpath={{.status.disruptionsAllowed}}={allowed}"), "--timeout=25s"])
+            .await
+    };
+    delay_dns("5m", 0).await?;
+    is_refused(world, MACHINE, &["disruption budget of default/disks"]).await?;
+    delay_dns("1ms", 1).await?;
+
     let drained = strata(&format!("drain {MACHINE}")).await?;
     say(drained.trim());
     Failure::unless(drained.matches("default/disks-").count() == 2, || format!("{MACHINE} had not two pods of the cluster"))?;

@@ -5,7 +5,8 @@
 //!                                                        └─► refused: uncordon
 //! ```
 //!
-//! Pods are deleted, not evicted: a disruption budget counts pods, and would let only one of a cluster go.
+//! A disruption budget counts pods, and lets only one of a cluster go. So the first pod is evicted, which closes the budget for whoever
+//! else drains meanwhile, and the others are deleted.
 
 use crate::{
     Result, arguments,
@@ -25,6 +26,9 @@ const UNCHANGED: &str = "nothing was changed";
 
 /// In an error of kubectl: a right is missing.
 const FORBIDDEN: &str = "(Forbidden)";
+
+/// In an error of kubectl: a disruption budget refuses.
+const BUDGET_CLOSED: &str = "(TooManyRequests)";
 
 /// Has the API server check rights and admission, and store nothing.
 const DRY_RUN: &str = "--dry-run=server";
@@ -103,7 +107,7 @@ async fn observe(kubectl: &Kubectl, machine: &str) -> Result<(Facts, Vec<String>
     for declared in list(kubectl, "kvclusters.strata.dev", &["--all-namespaces"]).await? {
         let [namespace, name] = ["namespace", "name"].map(|field| declared["metadata"][field].as_str().unwrap_or_default());
         if let Some(cluster) = clusters.get_mut(&format!("{namespace}/{name}")) {
-            cluster.restarting = declared["status"]["update"]["current"].as_str().map(str::to_owned);
+            cluster.is_rolling_out = !declared["status"]["update"].is_null();
         }
     }
     let mut errors = Vec::new();
@@ -156,6 +160,21 @@ async fn set_cordon(kubectl: &Kubectl, machine: &str, is_cordoned: bool, mode: &
 
 /// Deletes the pods of the machine, without waiting for one before the next.
 async fn delete(kubectl: &Kubectl, facts: &Facts, mode: &str) -> Result<()> {
+    for (cluster, pod) in facts.first_pods() {
+        match kubectl.evict(&pod.namespace, &pod.name, mode == DRY_RUN).await {
+            Ok(()) => {}
+            // A pod that is down has closed the budget for everybody else, too, and the check has allowed for it.
+            Err(why) if why.contains(BUDGET_CLOSED) && cluster.has_pod_down() => {}
+            Err(why) if why.contains(BUDGET_CLOSED) => {
+                let causes = "a pod has just started or stopped, or a replica is damaged, behind or being removed";
+                let (machine, cluster) = (&facts.machine, &cluster.name);
+                return Err(format!(
+                    "cannot drain {machine}: the disruption budget of {cluster} is closed: {causes}; wait, or see kubectl strata status"
+                ));
+            }
+            Err(why) => return Err(explain(&format!("evict {}", pod.name), &why, &format!("create pods/eviction in {}", pod.namespace))),
+        }
+    }
     let mut namespaces: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     facts.pods().filter(|pod| !pod.is_terminating).for_each(|pod| namespaces.entry(&pod.namespace).or_default().push(&pod.name));
     let delete = async |(namespace, pods): (&str, Vec<&str>)| {

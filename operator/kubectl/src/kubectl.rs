@@ -6,7 +6,7 @@ use crate::{
     limits::{CALL_DEADLINE, NODE_DEADLINE},
 };
 use serde::{Deserialize, de::DeserializeOwned};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::{process::Stdio, time::Duration};
 use strata_crds::KVCluster;
 use tokio::{io::AsyncWriteExt, process::Command, time::timeout};
@@ -43,6 +43,13 @@ impl Kubectl {
     /// Creates an object, and returns its `KIND/NAME`.
     pub async fn create(&self, object: &Value) -> Result<String> {
         Ok(self.call(&["create", "--filename=-", "--output=name"], Some(object), CALL_DEADLINE).await?.trim().to_owned())
+    }
+
+    /// Asks for the eviction of a pod, which its disruption budget may refuse.
+    pub async fn evict(&self, namespace: &str, pod: &str, is_dry_run: bool) -> Result<()> {
+        let url = format!("/api/v1/namespaces/{namespace}/pods/{pod}/eviction{}", if is_dry_run { "?dryRun=All" } else { "" });
+        let eviction = json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod, "namespace": namespace}});
+        self.call(&["create", "--raw", &url, "--filename", "-"], Some(&eviction), CALL_DEADLINE).await.map(drop)
     }
 
     /// A page of a node's status port.

@@ -5,6 +5,7 @@
 //! ```text
 //! an empty store waits to join                                            → 0: it is ready as soon as it has joined, and holds nothing
 //! a shard lacks a sound voter that has caught up, on a ready pod          → 0
+//! a shard has a voter too many                                            → 0: its removal may make the quorum need the evicted pod
 //! a shard's only voter is on a volume that is being given up              → 0, until it has moved
 //! otherwise                                                               → 1, and one for each pod that is down and holds nothing
 //! ```
@@ -52,5 +53,5 @@ fn is_whole(view: &View, pods: &[PodView], policy: &Policy, shard: &ShardView) -
     // A volume whose claim was deleted goes with its pod.
     let is_leaving = |member: &MemberView| view.nodes.get(&member.store).is_some_and(|node| node.is_leaving);
     let may_lose_only_copy = shard.voters().count() == 1 && shard.voters().any(is_leaving);
-    !may_lose_only_copy && shard.voters().count() >= policy.voters_of(shard) && shard.voters().all(counts)
+    !may_lose_only_copy && shard.voters().count() == policy.voters_of(shard) && shard.voters().all(counts)
 }

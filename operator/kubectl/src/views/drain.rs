@@ -2,7 +2,8 @@
 //!
 //! The status port names the members of a shard, but not the two sides of a joint configuration, and a learner may be promoted at any moment.
 //! So the replicas that stay must be a majority of the voters, and also of all members. A change replaces one member, so a majority of the
-//! four members of a shard with three replicas is a majority of its old voters and of its new ones.
+//! four members of a shard with three replicas is a majority of its old voters and of its new ones. The disruption budget guards
+//! against a change that only removes a voter.
 
 use super::{
     Nodes, View, section,
@@ -45,8 +46,14 @@ pub struct Cluster {
     /// Its pods on all machines.
     pub pods: Vec<Pod>,
     pub replicas: Nodes<Vec<ReplicaSummary>>,
-    /// The pod that a rollout restarts now or next.
-    pub restarting: Option<String>,
+    /// Whether pods are still to be restarted for a change. The operator deletes them, so no budget would hold it back.
+    pub is_rolling_out: bool,
+}
+
+impl Cluster {
+    pub fn has_pod_down(&self) -> bool {
+        self.pods.iter().any(|pod| !pod.is_ready || pod.is_terminating)
+    }
 }
 
 /// Everything that the decision needs.
@@ -100,6 +107,12 @@ impl Facts {
         self.clusters.iter().flat_map(|cluster| &cluster.pods).filter(|pod| pod.machine == self.machine)
     }
 
+    /// Of each cluster, the first ready pod on the machine.
+    pub fn first_pods(&self) -> impl Iterator<Item = (&Cluster, &Pod)> {
+        let is_up_here = |pod: &&Pod| pod.machine == self.machine && pod.is_ready && !pod.is_terminating;
+        self.clusters.iter().filter_map(move |cluster| Some((cluster, cluster.pods.iter().find(is_up_here)?)))
+    }
+
     /// Why the machine cannot be drained: one line for each cause, with its remedy. Empty if it can.
     pub fn obstacles(&self) -> Vec<String> {
         let of_cluster = |cluster: &Cluster| {
@@ -117,6 +130,9 @@ impl Facts {
     fn obstacles_of(&self, cluster: &Cluster) -> Vec<String> {
         if !cluster.pods.iter().any(|pod| self.takes(pod)) {
             return Vec::new();
+        }
+        if cluster.is_rolling_out {
+            return vec!["a rollout restarts its pods; wait until it ends, see kubectl strata status".to_owned()];
         }
         let mut shards: BTreeMap<String, Vec<ShardId>> = BTreeMap::new();
         for replicas in by_shard(&cluster.replicas) {
@@ -155,7 +171,7 @@ impl Facts {
             let found = replicas.iter().find(|(_, replica)| replica.peer == peer);
             let is_voter = found.is_none_or(|(_, replica)| replica.role != ShardRole::Learner);
             let absence = match found.and_then(|(pod, replica)| Some((pod_of(pod)?, replica))) {
-                Some((pod, replica)) => self.absence(cluster, pod, replica, progress),
+                Some((pod, replica)) => self.absence(pod, replica, progress),
                 None => Some("another replica is down; bring its pod back, for example by uncordoning its machine".to_owned()),
             };
             let stays = !taken.contains(&peer) && absence.is_none();
@@ -176,14 +192,13 @@ impl Facts {
     }
 
     /// Why a replica cannot be counted on. The leader has no `progress`.
-    fn absence(&self, cluster: &Cluster, pod: &Pod, replica: &ReplicaSummary, progress: Option<&Progress>) -> Option<String> {
+    fn absence(&self, pod: &Pod, replica: &ReplicaSummary, progress: Option<&Progress>) -> Option<String> {
         let Pod { name, machine, .. } = pod;
         let is_behind = progress.is_some_and(|member| !member.is_active || member.in_snapshot || member.behind_millis.is_some());
         Some(match () {
             () if pod.is_terminating => format!("{name} is shutting down; wait until it is back"),
             // Each drain cordons before its last check, so of two that run at once, at least one sees the other.
             () if self.cordoned.contains(machine) => format!("{name} is on {machine}, which is cordoned and may go too; uncordon it"),
-            () if cluster.restarting.as_ref() == Some(name) => format!("a rollout restarts {name}; wait until the rollout ends"),
             () if replica.is_stopped => format!("the replica on {name} has stopped; wait for its repair, see kubectl strata status"),
             () if is_behind => format!("the replica on {name} is behind; wait until it has caught up, see kubectl strata lag"),
             () => return None,

@@ -22,7 +22,7 @@ fn cluster(machines: &[u8], shards: &[&[u64]]) -> Cluster {
             held.push(serde_json::from_value(replica).expect("it is a replica"));
         }
     }
-    Cluster { name: "shop/orders".to_owned(), pods, replicas, restarting: None }
+    Cluster { name: "shop/orders".to_owned(), pods, replicas, is_rolling_out: false }
 }
 
 /// One shard on three machines, led from `m1`.
@@ -82,7 +82,7 @@ fn a_voter_that_is_down_behind_or_about_to_go_does_not_count() {
     check(changed(three(), |cluster| cluster.progress(2).behind_millis = Some(3_000)), &["on p2 is behind"]);
     check(changed(three(), |cluster| cluster.replica(2).is_stopped = true), &["on p2 has stopped"]);
     check(changed(three(), |cluster| cluster.pods[1].is_terminating = true), &["p1 is shutting down"]);
-    check(changed(three(), |cluster| cluster.restarting = Some("p2".to_owned())), &["a rollout restarts p2"]);
+    check(changed(three(), |cluster| cluster.is_rolling_out = true), &["a rollout restarts its pods"]);
 }
 
 #[test]
