@@ -14,7 +14,7 @@ RELEASE := e2e/cached cargo build --release --locked $(PROGRAMS:%=--package %)
 # For programs that generate load.
 OPTIMISED := $(BUILD) --config e2e/bench/optimised.toml
 # The benchmarks that run on Kubernetes.
-LAB_ROWS := many_clusters old_archive scale_out set_lab_p16_plain skew split_lab
+LAB_ROWS := many_clusters old_archive scale_out set_lab_p16_plain skew split_lab split_rows_lab
 
 # The variables on the command line.
 GIVEN := $(foreach name,$(.VARIABLES),$(if $(filter command,$(origin $(name))),$(name)))

@@ -96,6 +96,8 @@ pub struct Wish {
     pub copy_mib_per_second: Option<u64>,
     /// What the cluster holds that is scaled, counted once, in MiB.
     pub scale_mib: u64,
+    /// Number of small rows in the cluster whose shards double.
+    pub split_rows: u32,
     /// For how long it is watched afterwards.
     pub quiet_minutes: u64,
     /// How many log objects an old archive has.

@@ -77,6 +77,9 @@ struct Arguments {
     /// What the cluster holds that is scaled or split, counted once, in MiB.
     #[arg(long, default_value_t = 2_048)]
     scale_mib: u64,
+    /// Number of small rows in the cluster whose shards double.
+    #[arg(long, default_value_t = 20_000_000)]
+    split_rows: u32,
     /// For how long it is watched afterwards that nothing moves, in minutes.
     #[arg(long, default_value_t = 10)]
     quiet_minutes: u64,
@@ -134,6 +137,7 @@ impl Arguments {
             copy_mib: self.copy_mib,
             copy_mib_per_second: self.copy_mib_per_second,
             scale_mib: self.scale_mib,
+            split_rows: self.split_rows,
             quiet_minutes: self.quiet_minutes,
             log_objects: self.log_objects,
             wear: self.wear.clone(),

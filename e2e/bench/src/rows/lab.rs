@@ -14,7 +14,8 @@ pub mod scale_out;
 pub mod skew;
 
 /// The rows that run on the lab.
-pub(crate) const ROWS: [&str; 6] = [splits::ON_LAB, plain_port::NAME, many_clusters::NAME, scale_out::NAME, old_archive::NAME, skew::NAME];
+pub(crate) const ROWS: [&str; 7] =
+    [splits::ON_LAB, splits::OF_ROWS, plain_port::NAME, many_clusters::NAME, scale_out::NAME, old_archive::NAME, skew::NAME];
 
 /// Outside: brings up a lab that goes with this process, and has the row measured within it.
 pub(crate) async fn raise(wish: &Wish, row: &str) -> Result<(), Failure> {
@@ -24,7 +25,11 @@ pub(crate) async fn raise(wish: &Wish, row: &str) -> Result<(), Failure> {
     let mut arguments = vec![row.to_owned(), format!("--lab={name}"), format!("--scale-mib={}", wish.scale_mib)];
     arguments.extend([format!("--quiet-minutes={}", wish.quiet_minutes), format!("--log-objects={}", wish.log_objects)]);
     arguments.extend([format!("--seconds={}", wish.length.as_secs_f64()), format!("--warm-seconds={}", wish.warm.as_secs_f64())]);
-    arguments.extend([format!("--rounds={}", wish.rounds), format!("--shards={}", wish.shards)]);
+    arguments.extend([
+        format!("--rounds={}", wish.rounds),
+        format!("--shards={}", wish.shards),
+        format!("--split-rows={}", wish.split_rows),
+    ]);
     arguments.extend([format!("--value-bytes={}", wish.value_bytes), format!("--write-keys={}", wish.write_keys)]);
     arguments.extend(wish.copy_mib_per_second.map(|mib| format!("--copy-mib-per-second={mib}")));
     let status = lab.enter(&arguments)?;
@@ -39,6 +44,9 @@ pub async fn measure(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
     }
     if wish.has(splits::ON_LAB) {
         return splits::on_lab(wish, lab).await;
+    }
+    if wish.has(splits::OF_ROWS) {
+        return splits::of_rows(wish, lab).await;
     }
     if wish.has(skew::NAME) {
         return skew::measure(wish, lab).await;

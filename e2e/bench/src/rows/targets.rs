@@ -4,7 +4,7 @@ use super::{
     archive::{slabs, tiering, worst_day},
     commands::{collections, consumers, families, keyrange, queue, rivals, transactions, wear},
     lab::{self, many_clusters, old_archive, plain_port, scale_out, skew},
-    node::{crowd, scrub, traces, write_path},
+    node::{crowd, quota, scrub, slow_disk, traces, write_path},
     replication::{changes, outrun, splits},
 };
 
@@ -93,11 +93,14 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
     ("leader_move", &["p99 of a shard's longest client latency at most 100 ms"]),
     ("follower_reads_vs_leader", &["at least 1.5x the rate of the leader alone"]),
     (scrub::NAME, &["at the default pace, at most 1.1x the p99 without a scrub"]),
+    (quota::NAME, &["a table at ten times its quota is held within 10%, and the p99 of another one at most doubles"]),
+    (slow_disk::NAME, &["p99 is back within a minute"]),
     (traces::NAME, &["less than 3% more CPU time"]),
     ("copy_5g", &["p99 of other shards at most 1.5x that without a copy"]),
     (outrun::NAME, &["at most 1.5x the data is sent"]),
     (splits::PAUSE, &["longest latency at most 200 ms, files afterwards at most 1.2x their size"]),
     (splits::ON_LAB, &["no request fails, DBSIZE is exact"]),
+    (splits::OF_ROWS, &["all nodes split at once, no request fails"]),
     (plain_port::NAME, &["at least 0.8x the rate of the cluster port"]),
     (
         many_clusters::NAME,
@@ -114,6 +117,7 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
 /// Tests that measure something, by the arguments of `cargo test --workspace --test`.
 const TESTS: &[(&str, &[&str])] = &[
     ("kubernetes -- a_standby", &["lag at most 1 s, equal contents after an outage, a switchover pauses writers at most 5 s"]),
+    ("operator large::", &["with 100 nodes and 512 shards, a pass under 1 s and 256 MiB"]),
     ("archive_age first_change", &["no more requests after a year than after a day"]),
 ];
 

@@ -2,12 +2,14 @@
 
 use crate::{
     Ground, Wish,
-    generator::{bulk, steady::SteadyLoad},
+    generator::{bulk, fill_in_order, routes::Routes, steady::SteadyLoad},
     measure::meter,
     servers::{connect, endpoints, found_product},
     tell,
 };
+use futures_util::future::try_join_all;
 use std::{
+    cell::Cell,
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -24,6 +26,10 @@ use strata_e2e::{
 
 pub(crate) const PAUSE: &str = "split_pause";
 pub(crate) const ON_LAB: &str = "split_lab";
+pub(crate) const OF_ROWS: &str = "split_rows_lab";
+
+/// The length of a small row's value, in bytes.
+const ROW_VALUE_BYTES: usize = 24;
 
 /// How many times the data the disk must have free: three replicas, each rewritten once, and logs.
 const DISK_TIMES: u64 = 8;
@@ -92,6 +98,34 @@ pub(crate) async fn on_lab(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
         "bench {ON_LAB} requests={served} failed={failed} repeated={repeated} read_back={read} keys={listed} dbsize=int({size})"
     ));
     Failure::unless(failed == 0 && size == listed.to_string(), || format!("DBSIZE is wrong, or requests failed: {:?}", done.failed))
+}
+
+/// Inside the lab: from 16 shards to 32, which hold small rows. Their time goes into trimming.
+pub(crate) async fn of_rows(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
+    install::load_image(lab).await?;
+    install::install().await?;
+    let cluster = Cluster::new(&Kube::connect().await?, "split");
+    cluster.kube.apply(&manifest(&cluster.name, "").replace("size: 1Gi", "size: 50Gi")).await?;
+    cluster.until_whole().await?;
+    let endpoints = Arc::new(cluster.endpoints().await?);
+    tell(&format!("  {OF_ROWS}: writing {} rows", wish.split_rows));
+    let routes = Routes::ask(endpoints.clone(), wish.split_rows).await?;
+    try_join_all(routes.nodes().map(|(node, keys)| fill_in_order(node, keys, ROW_VALUE_BYTES))).await?;
+    let (begun, most) = (Instant::now(), Cell::new(0));
+    let clients = PatientClients::start(&endpoints);
+    let watch = cluster.until(DEADLINE, "has split all shards", |status| {
+        most.set(most.get().max(status.splits.len()));
+        let shards = status.shards.as_ref().map_or(0, |shards| shards.total);
+        if shards == 32 && status.splits.is_empty() { Ok(()) } else { Err(format!("it has {shards} shards")) }
+    });
+    tokio::try_join!(split_to(&cluster, 32, DEADLINE), watch)?;
+    let (seconds, done) = (begun.elapsed().as_secs(), clients.finish().await?);
+    let size = connect(&endpoints).await?.call("DBSIZE").await?.to_string();
+    let (rows, at_once, served, failed) = (wish.split_rows, most.get(), done.served, done.failed.len());
+    tell(&format!(
+        "bench {OF_ROWS} rows={rows} seconds={seconds} splits_at_once={at_once} requests={served} failed={failed} dbsize={size}"
+    ));
+    Failure::unless(failed == 0, || format!("requests failed: {:?}", done.failed))
 }
 
 /// The keys of so much data; none where the disk is too small.
