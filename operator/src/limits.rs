@@ -191,6 +191,9 @@ pub const SPLIT_DOUBLING_SHARDS: usize = 128;
 /// The number of shards that splits by size leave free for new tables, loads and `split.minShards`.
 pub const SHARDS_RESERVED: usize = 128;
 
+/// Maximum number of splits that trim or compact on one node; further shards wait. A node compacts one half at a time, so more would only
+/// take disk space. With three replicas, each node can still lead one.
+pub const SPLITS_PER_NODE_MAX: usize = 3;
 /// The lowest `split.aboveSize` that counts, in bytes. Splits cannot be undone, so a forgotten unit must not make 512 shards of a small table.
 pub const SPLIT_ABOVE_BYTES_MIN: u64 = 64 << 20;
 

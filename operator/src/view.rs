@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strata_archive::format::documents::{ClusterDocument, Document};
 use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, StoreId, TableId};
 use strata_crds::{BootstrapPolicy, KVCluster};
-use strata_node_api::{MemberRole, NodeState as ReportedState, ProblemClass, Report, ShardReport, ShardRole};
+use strata_node_api::{MemberRole, NodeState as ReportedState, ProblemClass, Report, ShardReport, ShardRole, SplitWork};
 use strata_planner::{
     Averages, Location, MemberView, NodeLoad, NodeState, NodeView, PlannedShard, Policy, ShardLoad, ShardView, View,
     bootstrap::{self, BootstrapView, BucketFact, ReplicaFact, StoreFact},
@@ -197,6 +197,9 @@ fn shards(seen: &Observation, life: &Life) -> Vec<ShardView> {
     let factor = |table| tables::replication_factor(seen, &catalog.table(table)?.name);
     let mut shards: Vec<ShardView> =
         replicas.into_values().filter_map(|replicas| shard(seen, &replicas, factor(replicas[0].table))).collect();
+    if let Some(split) = catalog.ordered_split() {
+        shards.iter_mut().for_each(|shard| shard.is_splitting |= split.involves(shard.shard));
+    }
     shards.sort_by_key(|shard| shard.slots);
     shards
 }
@@ -235,6 +238,7 @@ fn shard(seen: &Observation, replicas: &[&ShardReport], replication_factor: Opti
         leader: leader.map(|leader| leader.peer),
         committed: told.committed,
         file_bytes: told.file_bytes,
+        is_splitting: replicas.iter().filter_map(|replica| replica.split_work).any(|work| work <= SplitWork::Compacting),
         replication_factor,
         load: leader.and_then(|leader| leader.load).map(|load| ShardLoad {
             led_millis: load.led_millis,

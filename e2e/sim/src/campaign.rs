@@ -121,7 +121,8 @@ fn say_played(counts: &[Counts]) {
     let told = |name: &str, figure: fn(&Counts) -> u64| {
         format!("with_{name}={} {name}={}", counts.iter().filter(|of| figure(of) > 0).count(), counts.iter().map(figure).sum::<u64>())
     };
-    say(format!("sim: played={} {} {}", counts.len(), told("slab_reads", |of| of.slab_reads), told("load_moves", |of| of.load_moves)));
+    let (reads, moves) = (told("slab_reads", |of| of.slab_reads), told("load_moves", |of| of.load_moves));
+    say(format!("sim: played={} {reads} {moves} {}", counts.len(), told("concurrent_splits", |of| of.concurrent_splits)));
 }
 
 fn say_transactions(counts: &[Counts]) {

@@ -18,6 +18,8 @@ pub struct Counts {
     pub copied_tablets: u64,
     /// Splits that were published.
     pub splits: u64,
+    /// Those of them that were published while an earlier one was still trimming.
+    pub concurrent_splits: u64,
     /// Shards that went on from a survivor.
     pub recoveries: u64,
     /// Digests that two replicas told of the same entry.

@@ -40,6 +40,25 @@ fn shards_split_under_load_and_are_restored() -> Result<(), Failure> {
 }
 
 #[test]
+fn splits_that_overlap_lose_no_write_and_are_restored() -> Result<(), Failure> {
+    play_archived("splits_that_overlap_lose_no_write_and_are_restored", Options::three_nodes(3), async |scene, _| {
+        scene.cluster.bootstrap_archived().await?;
+        let load = scene.load(Size::default());
+        load.until_acknowledged(200).await?;
+        for parent in scene.cluster.shards() {
+            scene.cluster.begin_split(parent).await?;
+        }
+        assert_eq!(scene.cluster.catalog().await.splits.len(), 3);
+        scene.cluster.finish_splits().await?;
+        scene.judge_and_keep(load).await?;
+        scene.cluster.until_archived().await?;
+        scene.cluster.lose_everything().await?;
+        scene.cluster.restore(Target::Latest).await?;
+        scene.judge_kept().await
+    })
+}
+
+#[test]
 fn scans_watches_and_blocked_clients_go_on_across_a_split() -> Result<(), Failure> {
     play("scans_watches_and_blocked_clients_go_on_across_a_split", Options::three_nodes(1), async |scene| {
         scene.cluster.bootstrap().await?;

@@ -3,6 +3,7 @@
 //! Tests call [`check`] on every plan of every random cluster; the operator calls it on every plan before it acts, and acts on none that
 //! breaks a rule. The helpers here look alike to those of the pickers because they read the same facts; they are written again on purpose.
 
+mod copies;
 mod disks;
 mod load;
 
@@ -11,6 +12,7 @@ use crate::{
     step::{Action, Cause, Plan, Reason, Step},
     view::{Location, MemberView, NodeState, NodeView, PlannedShard, ShardView, View},
 };
+use copies::{Begun, replicas_after};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -98,7 +100,7 @@ pub enum Rule {
     LevelsDisks,
     /// A replica that moves for the sake of numbers makes no disk too full.
     KeepsDisksLevel,
-    /// No more shards with learners at a time than the policy allows: so many for moves, and twice as many for repairs. Learners short of space do not count.
+    /// No node sends or receives more copies at a time than the policy allows: so many for moves, and twice as many for repairs. Learners short of space do not count.
     MovesBounded,
 }
 
@@ -132,7 +134,7 @@ impl Verdict {
 /// Every rule that the plan breaks; empty for a good plan.
 pub fn check(view: &View, policy: &Policy, plan: &Plan) -> Vec<Violation> {
     let mut verdict = Verdict::default();
-    let mut touched = BTreeSet::new();
+    let (mut touched, begun) = (BTreeSet::new(), copies::begun(plan));
     for step in &plan.steps {
         verdict.hold(Rule::CarriesEpoch, step.epoch == view.epoch, step);
         let addressee = view.nodes.get(&step.action.addressee());
@@ -166,13 +168,14 @@ pub fn check(view: &View, policy: &Policy, plan: &Plan) -> Vec<Violation> {
             | Action::Promote { shard, .. }
             | Action::RemoveVoter { shard, .. }
             | Action::RemoveLearner { shard, .. } => {
-                with_shard(view, *shard, step, &mut verdict, |found, verdict| check_change(view, policy, found, step, verdict));
+                with_shard(view, *shard, step, &mut verdict, |found, verdict| check_change(view, policy, &begun, found, step, verdict));
             }
         }
     }
+    copies::check_copies(view, policy, &begun, &mut verdict);
     check_bounds(view, policy, plan, &mut verdict);
     check_balance(view, policy, plan, &mut verdict);
-    disks::check_disks(view, policy, plan, &mut verdict);
+    disks::check_disks(view, policy, plan, &begun, &mut verdict);
     load::check_load(view, policy, plan, &mut verdict);
     verdict.0
 }
@@ -248,7 +251,7 @@ fn check_heir(view: &View, policy: &Policy, shard: &ShardView, heir: (PeerId, St
     verdict.hold(Rule::TransfersToCaughtUp, member.is_some_and(|member| keeps_up(shard, member, policy)), step);
 }
 
-fn check_change(view: &View, policy: &Policy, shard: &ShardView, step: &Step, verdict: &mut Verdict) {
+fn check_change(view: &View, policy: &Policy, begun: &Begun, shard: &ShardView, step: &Step, verdict: &mut Verdict) {
     let action = &step.action;
     verdict.hold(Rule::NeverDuringJoint, !shard.is_joint, step);
     verdict.hold(Rule::AddresseeLeads, leads(shard, action.addressee()), step);
@@ -268,7 +271,8 @@ fn check_change(view: &View, policy: &Policy, shard: &ShardView, step: &Step, ve
     let is_for_disks = is_for_disks(step);
     let may_be_swapped = |peer: &PeerId, successor: &PeerId| {
         let (Some(leaver), Some(successor)) = (member(peer), member(successor)) else { return false };
-        let is_needed = is_gone(leaver) || is_leaving(leaver) || is_for_disks || !is_worse(view, shard, leaver, successor.store);
+        let is_needed =
+            is_gone(leaver) || is_leaving(leaver) || is_for_disks || !is_worse(view, policy, begun, shard, leaver, successor.store);
         leaver.is_voter && shard.leader != Some(*peer) && is_needed
     };
     let answers = |all: Vec<&MemberView>| 2 * all.iter().filter(|voter| voter.is_active).count() > all.len();
@@ -278,8 +282,8 @@ fn check_change(view: &View, policy: &Policy, shard: &ShardView, step: &Step, ve
             verdict.hold(Rule::PeerIsNew, peer.0 > past, step);
             verdict.hold(Rule::LearnerOnFreeStore, is_able(store) && shard.members.iter().all(|member| member.store != *store), step);
             let is_short = voters().count() < declared || voters().any(|voter| is_gone(voter) || is_leaving(voter));
-            let is_better = is_for_disks || voters().any(|voter| is_better(view, policy, shard, voter, *store));
-            verdict.hold(Rule::LearnsForAReason, is_short || is_better, step);
+            let is_better = || is_for_disks || voters().any(|voter| is_better(view, policy, begun, shard, voter, *store));
+            verdict.hold(Rule::LearnsForAReason, is_short || is_better(), step);
             check_spread(view, policy, shard, *store, step, verdict);
         }
         Action::ReplaceInPlace { shard_epoch, peer, store, leaves, .. } => {
@@ -371,10 +375,6 @@ fn check_machine(view: &View, policy: &Policy, shard: &ShardView, store: StoreId
 }
 
 fn check_bounds(view: &View, policy: &Policy, plan: &Plan, verdict: &mut Verdict) {
-    let count = |is_kind: fn(&Action) -> bool| plan.steps.iter().filter(|step| is_kind(&step.action)).count();
-    let learning = view.shards.iter().filter(|shard| disks::has_learner_with_space(view, shard)).count();
-    let added = count(|action| matches!(action, Action::AddLearner { .. } | Action::ReplaceInPlace { .. }));
-    verdict.hold(Rule::MovesBounded, added == 0 || learning + added <= 3 * policy.moves_max, &format!("{added} learners to add"));
     let transfers = plan.steps.iter().filter(|step| is_for_count(step)).count();
     let bound = policy.transfers_max.max(view.nodes.len().saturating_sub(1));
     verdict.hold(Rule::TransfersBounded, transfers <= bound, &format!("{transfers} transfers"));
@@ -477,22 +477,18 @@ fn pairs(view: &View, shard: &ShardView, leaver: &MemberView, store: StoreId) ->
     (count(|one, other| one.zone == other.zone), count(Location::shares_machine))
 }
 
-fn replicas(view: &View, store: StoreId) -> usize {
-    view.shards.iter().flat_map(|shard| &shard.members).filter(|member| member.store == store).count()
+/// Whether a replica would be better on another store: on one that fewer others are near to, or that may hold fewer replicas after other moves.
+fn is_better(view: &View, policy: &Policy, begun: &Begun, shard: &ShardView, leaver: &MemberView, store: StoreId) -> bool {
+    let (now, after) = (pairs(view, shard, leaver, leaver.store), pairs(view, shard, leaver, store));
+    let replicas = |store| replicas_after(view, policy, begun, store);
+    after < now || (after == now && replicas(store).0 + 1 < replicas(leaver.store).1)
 }
 
-/// Whether a replica would be better on another store: on one that fewer others are near to, or that holds fewer replicas. Other moves, of this plan and
-/// of earlier ones, may change the difference by one each.
-fn is_better(view: &View, policy: &Policy, shard: &ShardView, leaver: &MemberView, store: StoreId) -> bool {
+/// Whether a replica would be worse on the store of its learner, however other moves end.
+fn is_worse(view: &View, policy: &Policy, begun: &Begun, shard: &ShardView, leaver: &MemberView, store: StoreId) -> bool {
     let (now, after) = (pairs(view, shard, leaver, leaver.store), pairs(view, shard, leaver, store));
-    after < now || (after == now && replicas(view, store) + 1 < replicas(view, leaver.store) + policy.moves_max)
-}
-
-/// Whether a replica would be worse on another store. Other moves that are under way count for neither side.
-fn is_worse(view: &View, shard: &ShardView, leaver: &MemberView, store: StoreId) -> bool {
-    let under_way = view.shards.iter().filter(|shard| shard.members.iter().any(|member| !member.is_voter)).count();
-    let (now, after) = (pairs(view, shard, leaver, leaver.store), pairs(view, shard, leaver, store));
-    after > now || (after == now && replicas(view, store) > replicas(view, leaver.store) + under_way)
+    let replicas = |store| replicas_after(view, policy, begun, store);
+    after > now || (after == now && replicas(store).0 > replicas(leaver.store).1)
 }
 
 fn reports(node: &NodeView, policy: &Policy) -> bool {

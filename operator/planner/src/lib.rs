@@ -6,6 +6,7 @@
 //!   spec ──► Policy ─┘     │
 //!                          ├ placement        first replicas of each shard; what was planned and is not there yet
 //!                          ├ moves            replicas: lost, silent, leaving, crowded: learner → catch up → swap in one joint change
+//!                          │ ├ copies           how many each node sends and receives
 //!                          │ └ replica_balance  those that are better elsewhere, for the sake of disks and of numbers
 //!                          ├ load_balance     leaders: away from a busy node or shard loop, where the policy asks for it
 //!                          └ leader_balance   leaders: expectation ± tolerance, the shortest chain of transfers, preferably none
@@ -77,6 +78,7 @@
 
 pub mod bootstrap;
 mod check;
+mod copies;
 pub mod evictions;
 mod leader_balance;
 mod ledger;

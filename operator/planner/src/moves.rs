@@ -3,7 +3,7 @@
 //! ```text
 //! a voter cannot stay, or would be better elsewhere       Cause, the most urgent first
 //!   ├─ the shard is in a joint change, or has no leader that reports   → wait
-//!   ├─ as many shards as may have learners                             → wait
+//!   ├─ its leader sends, or its new store receives, all that it may    → wait
 //!   ├─ another store can take a replica                                → add a learner there
 //!   ├─ none can, and the voter stopped, but its store goes on          → remove it, and add a learner in its place, in one change
 //!   └─ none can, and its store has been silent for too long            → remove it: two voters bear as much as three of which one is dead
@@ -19,6 +19,7 @@
 //! difference between two stores by more than a band, and finished if it does not widen it, so that no replica goes to and fro.
 
 use crate::{
+    copies::{Copies, Purpose},
     policy::Policy,
     replica_balance::{Better, Movable, first_to_leave, makes_way},
     step::{Action, Cause, Plan, Reason, Waiting},
@@ -51,10 +52,7 @@ struct Moves<'a> {
     /// Whether all nodes report but those that are given up. One that is away for a moment has not lost its replicas, and whoever takes others meanwhile would
     /// give them back; nor is it known how full its disk is.
     is_everyone_there: bool,
-    /// How many shards have a learner.
-    learning: usize,
-    /// How many of these lack a replica that works, and have space for it: they do not wait for those that are only moved.
-    repairing: usize,
+    copies: Copies,
 }
 
 /// Moves replicas to where they belong.
@@ -62,9 +60,6 @@ pub(crate) fn moves(view: &View, policy: &Policy) -> Plan {
     let mut moves = Moves::open(view, policy);
     moves.finish_in_mind();
     view.shards.iter().for_each(|shard| moves.go_on(shard));
-    // A repair's learner becomes a mere move when the silent node returns. It keeps its turn, or the checker would refuse the whole plan.
-    let has_space = |shard: &&ShardView| learner(shard).is_some_and(|learner| !moves.stores.may_refuse_copy(learner.store, shard));
-    moves.repairing = moves.repairing.max(view.shards.iter().filter(has_space).count().saturating_sub(policy.moves_max));
     let others = view.shards.iter().enumerate().filter(|(_, shard)| learner(shard).is_none());
     let mut needs: Vec<(Turn, &ShardView)> = others.filter_map(|(position, shard)| Some((moves.turn(position, shard)?, shard))).collect();
     needs.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -82,7 +77,6 @@ fn learner(shard: &ShardView) -> Option<&MemberView> {
 
 impl<'a> Moves<'a> {
     fn open(view: &'a View, policy: &'a Policy) -> Moves<'a> {
-        let learning = view.shards.iter().filter(|shard| learner(shard).is_some()).count();
         let is_there = |(store, node): (&StoreId, &NodeView)| {
             node.is_leaving || node.state == NodeState::Lost || node.is_missing(policy) || view.is_able(*store, policy)
         };
@@ -93,13 +87,16 @@ impl<'a> Moves<'a> {
             plan: Plan::default(),
             stores: Stores::open(view, policy),
             makes_way: BTreeMap::new(),
-            learning,
-            repairing: 0,
+            copies: Copies::new(policy),
         }
     }
 
     fn lacks_voter(&self, shard: &ShardView) -> bool {
         shard.voters().count() < self.policy.voters_of(shard)
+    }
+
+    fn purpose(&self, shard: &ShardView, cause: Option<Cause>) -> Purpose {
+        if self.lacks_voter(shard) || cause.is_some_and(Cause::is_loss) { Purpose::Repair } else { Purpose::Move }
     }
 
     fn has_spare_voter(&self, shard: &ShardView) -> bool {
@@ -145,30 +142,29 @@ impl<'a> Moves<'a> {
         if self.has_spare_voter(shard) {
             return self.remove_spare(shard, leader);
         }
-        let is_repair = self.lacks_voter(shard) || worst.is_some_and(|(_, cause)| cause.is_loss());
-        // Repairs have twice the room, and do not wait for what only moves.
-        let (under_way, most) =
-            if is_repair { (self.repairing, 2 * self.policy.moves_max) } else { (self.learning, self.policy.moves_max) };
-        if under_way >= most {
-            self.plan.waiting.push(Waiting::MovesInFlight { shard: shard.shard });
-            return;
+        let purpose = self.purpose(shard, worst.map(|(_, cause)| cause));
+        if !self.copies.may_send(leader, purpose) {
+            return self.plan.waiting.push(Waiting::MovesInFlight { shard: shard.shard });
         }
         if worst.is_none() && !self.lacks_voter(shard) {
             let Some((voter, store)) = self.crowded(shard) else { return };
-            return self.add_learner(shard, leader, store, Some(voter.store), Reason::Needed(Cause::Crowded(voter.store)));
+            return self.copy_in_turn(shard, leader, store, Some((voter, Cause::Crowded(voter.store))));
+        }
+        if let Some(store) = self.stores.best(shard, worst.map(|(member, _)| member.peer)) {
+            return self.copy_in_turn(shard, leader, store, worst);
         }
         let reason = worst.map_or(Reason::TooFewVoters, |(_, cause)| Reason::Needed(cause));
-        if let Some(store) = self.stores.best(shard, worst.map(|(member, _)| member.peer)) {
-            return self.add_learner(shard, leader, store, worst.map(|(member, _)| member.store), reason);
-        }
         match worst {
             Some((member, Cause::Stopped(store))) if self.view.is_able(store, self.policy) => {
                 if !self.can_do_without(shard, member) {
                     return self.plan.waiting.push(Waiting::QuorumAtRisk { shard: shard.shard });
                 }
+                if !self.copies.may_receive(store, purpose) {
+                    return self.plan.waiting.push(Waiting::MovesInFlight { shard: shard.shard });
+                }
                 let peer = PeerId(LATER_PEERS_FROM + shard.epoch.0);
                 let (shard_epoch, leaves) = (shard.epoch, member.peer);
-                (self.learning, self.repairing) = (self.learning + 1, self.repairing + 1);
+                self.copies.add(shard, store, purpose, true);
                 let action = Action::ReplaceInPlace { shard: shard.shard, shard_epoch, leader, peer, store, leaves };
                 self.plan.step(self.view, action, reason);
             }
@@ -187,6 +183,23 @@ impl<'a> Moves<'a> {
         }
     }
 
+    /// Begins a copy to the best store, in place of a voter if one goes. If that store is busy, another one takes the replica, or the shard waits.
+    fn copy_in_turn(&mut self, shard: &ShardView, leader: StoreId, best: StoreId, goes: Option<(&MemberView, Cause)>) {
+        let (voter, cause) = goes.unzip();
+        let purpose = self.purpose(shard, cause);
+        let is_busy = |store: StoreId| !self.copies.may_receive(store, purpose);
+        // A store above the mean passes a replica on later. Only a repair is worth that second copy, and only if its sender would idle.
+        let is_urgent = purpose == Purpose::Repair && self.copies.sends_nothing(leader);
+        let other = || {
+            let other = self.stores.best_avoiding(shard, voter.map(|voter| voter.peer), is_busy)?;
+            (!is_busy(other) && (is_urgent || self.stores.is_below_mean(other))).then_some(other)
+        };
+        match if is_busy(best) { other() } else { Some(best) } {
+            Some(store) => self.add_learner(shard, leader, store, voter.map(|voter| voter.store), cause),
+            None => self.plan.waiting.push(Waiting::MovesInFlight { shard: shard.shard }),
+        }
+    }
+
     /// Whether the pod of a store that is silent may run elsewhere, as far as is known.
     fn is_zone_there(&self, store: StoreId) -> bool {
         let Some(zone) = self.view.nodes.get(&store).map(|node| &node.location.zone) else { return false };
@@ -201,10 +214,10 @@ impl<'a> Moves<'a> {
         others().filter(counts).count() >= Policy::quorum(others().count())
     }
 
-    fn add_learner(&mut self, shard: &ShardView, leader: StoreId, store: StoreId, from: Option<StoreId>, reason: Reason) {
+    fn add_learner(&mut self, shard: &ShardView, leader: StoreId, store: StoreId, from: Option<StoreId>, cause: Option<Cause>) {
         let (shard_epoch, peer) = (shard.epoch, PeerId(LATER_PEERS_FROM + shard.epoch.0));
-        self.learning += 1;
-        self.repairing += usize::from(self.lacks_voter(shard) || matches!(&reason, Reason::Needed(cause) if cause.is_loss()));
+        let reason = cause.map_or(Reason::TooFewVoters, Reason::Needed);
+        self.copies.add(shard, store, self.purpose(shard, cause), true);
         self.stores.add(store, shard);
         from.iter().for_each(|from| self.stores.remove(*from, shard));
         self.plan.step(self.view, Action::AddLearner { shard: shard.shard, shard_epoch, leader, peer, store }, reason);
@@ -257,9 +270,7 @@ impl<'a> Moves<'a> {
         let Some(learner) = learner(shard) else { return };
         let replaced = self.makes_way.get(&shard.shard).copied();
         let cause = replaced.and_then(|(_, cause)| cause);
-        let is_repair = self.lacks_voter(shard) || cause.is_some_and(Cause::is_loss);
-        // The space that a learner waits for may come only from further repairs, which delete the stopped replicas on its disk.
-        self.repairing += usize::from(is_repair && !self.stores.may_refuse_copy(learner.store, shard));
+        self.copies.add(shard, learner.store, self.purpose(shard, cause), !self.stores.may_refuse_copy(learner.store, shard));
         let Some(leader) = self.leader(shard) else { return };
         let is_spare = replaced.is_none() && !self.lacks_voter(shard);
         let gone = self.stores.cause(learner).map(Reason::Needed);
@@ -326,7 +337,7 @@ impl<'a> Moves<'a> {
         (best.0 < now).then_some((best.3, best.4))
     }
 
-    /// Begins moves for the sake of disks and numbers, as long as there is room for more.
+    /// Begins moves for the sake of disks and numbers, as long as nodes have room for more.
     fn balance(&mut self) {
         let mut movable = Movable::open(self.view, self.policy, &self.stores);
         for shard in &self.view.shards {
@@ -334,10 +345,9 @@ impl<'a> Moves<'a> {
                 movable.note(shard, learner.store, *cause);
             }
         }
-        while self.learning < self.policy.moves_max {
-            let Some(Better { shard, from, to, cause }) = movable.next(&self.stores) else { return };
+        while let Some(Better { shard, from, to, cause }) = movable.next(&self.stores, &self.copies) {
             let Some(leader) = self.leader(shard) else { return };
-            self.add_learner(shard, leader, to, Some(from), Reason::Needed(cause));
+            self.add_learner(shard, leader, to, Some(from), Some(cause));
         }
     }
 }

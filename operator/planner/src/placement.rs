@@ -36,6 +36,8 @@ pub(crate) struct Claim {
     pub(crate) shard_replicas_on_machine: usize,
     /// Whether the store's disk would be fuller than those of others by more than their band.
     pub(crate) is_disk_too_full: bool,
+    /// Whether the store would have to finish other copies first.
+    pub(crate) is_busy: bool,
     /// Replicas of all shards that the store will hold.
     pub(crate) replicas: usize,
     /// Breaks ties.
@@ -67,6 +69,7 @@ pub fn place(
                 shard_replicas_in_zone: beside(&|other| other.zone == location.zone),
                 shard_replicas_on_machine: beside(&|other| other.shares_machine(location)),
                 is_disk_too_full: false,
+                is_busy: false,
                 replicas: replicas[store],
                 store: *store,
             });

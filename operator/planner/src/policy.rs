@@ -23,7 +23,7 @@ pub struct Policy {
     pub disk_plenty_percent: u8,
     /// How full a disk may be to get replicas for the sake of balance.
     pub disk_used_max_percent: u8,
-    /// How many shards may have a learner catching up at a time.
+    /// Maximum number of copies that each node sends at a time for moves, and that it receives. Repairs may add twice as many.
     pub moves_max: usize,
     /// How many leaders one plan transfers. One chain of transfers that is longer goes alone.
     pub transfers_max: usize,

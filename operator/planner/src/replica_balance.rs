@@ -13,6 +13,7 @@
 //! numbers more alike.
 
 use crate::{
+    copies::{Copies, Purpose},
     policy::Policy,
     step::Cause,
     stores::{Crowding, Stores},
@@ -69,6 +70,11 @@ pub(crate) struct Movable<'a> {
     by_store: BTreeMap<StoreId, Vec<&'a ShardView>>,
     /// How many replicas two stores may differ by.
     band: usize,
+    /// How many times the replicas of another a store may hold, apart from that band. While shards split, one store may have doubled its
+    /// number before another has begun, and a copy would only hold up the splits that even them out.
+    ratio: usize,
+    /// The stores that only seem full, because they hold both halves of a split. One that is short of space is not among them.
+    inflated: BTreeSet<StoreId>,
     /// The stores with a replica of a shard that is being copied. No other one leaves or joins them for the sake of disks: who makes way is decided anew once a shard
     /// is copied, and must not depend on which copy comes first.
     busy: BTreeSet<StoreId>,
@@ -84,14 +90,23 @@ impl<'a> Movable<'a> {
         let mut by_store: BTreeMap<StoreId, Vec<&ShardView>> = able.map(|(store, _)| (*store, Vec::new())).collect();
         let total: usize = by_store.keys().map(|store| stores.replicas(*store)).sum();
         let band = (total / by_store.len().max(1)).div_ceil(10).max(1);
-        let is_quiet =
-            |shard: &&ShardView| !shard.is_joint && shard.leading().is_some() && shard.members.iter().all(|member| member.is_voter);
+        let is_quiet = |shard: &&ShardView| {
+            !shard.is_joint && !shard.is_splitting && shard.leading().is_some() && shard.members.iter().all(|member| member.is_voter)
+        };
         for shard in view.shards.iter().filter(is_quiet) {
             for voter in shard.voters() {
                 by_store.entry(voter.store).and_modify(|shards| shards.push(shard));
             }
         }
-        Movable { policy, by_store, band, busy: BTreeSet::new(), levels_disks: false }
+        let halves = || view.shards.iter().filter(|shard| shard.is_splitting);
+        let ratio = if halves().next().is_some() { 2 } else { 1 };
+        let has_space = |store: &StoreId| {
+            view.nodes
+                .get(store)
+                .is_some_and(|node| node.disk_used_bytes <= node.disk_bytes / 100 * u64::from(policy.disk_used_max_percent))
+        };
+        let inflated = halves().flat_map(|half| &half.members).map(|member| member.store).filter(has_space).collect();
+        Movable { policy, by_store, band, ratio, inflated, busy: BTreeSet::new(), levels_disks: false }
     }
 
     /// Takes note of a move that is under way.
@@ -101,9 +116,9 @@ impl<'a> Movable<'a> {
     }
 
     /// The next replica to move; none where the stores are in balance, or as near to it as can be.
-    pub(crate) fn next(&mut self, stores: &Stores) -> Option<Better<'a>> {
-        let for_disks = self.for_disks(stores);
-        let better = if self.levels_disks { for_disks? } else { for_disks.or_else(|| self.for_numbers(stores))? };
+    pub(crate) fn next(&mut self, stores: &Stores, copies: &Copies) -> Option<Better<'a>> {
+        let for_disks = self.for_disks(stores, copies);
+        let better = if self.levels_disks { for_disks? } else { for_disks.or_else(|| self.for_numbers(stores, copies))? };
         self.note(better.shard, better.to, better.cause);
         for voter in better.shard.voters() {
             self.by_store.entry(voter.store).and_modify(|shards| shards.retain(|shard| shard.shard != better.shard.shard));
@@ -113,10 +128,11 @@ impl<'a> Movable<'a> {
 
     /// The best one to move away from the fullest disk, if not from that one then from the next. One that has to wait for others is waited for, and no lesser one
     /// taken instead.
-    fn for_disks(&self, stores: &Stores) -> Option<Better<'a>> {
+    fn for_disks(&self, stores: &Stores, copies: &Copies) -> Option<Better<'a>> {
         let most = stores.disk_use_max(self.policy.disk_band_points);
         let by_use = self.by_store.keys().map(|store| (stores.disk_use(*store, 0), *store));
-        let mut too_full: Vec<(u64, StoreId)> = by_use.filter(|(disk_use, _)| *disk_use > most).collect();
+        let mut too_full: Vec<(u64, StoreId)> =
+            by_use.filter(|(disk_use, store)| *disk_use > most && !self.inflated.contains(store)).collect();
         too_full.sort_unstable();
         let best = |from: StoreId| {
             let worthy = self.by_store[&from].iter().filter(move |shard| stores.is_worth_its_copy(from, shard));
@@ -132,34 +148,53 @@ impl<'a> Movable<'a> {
         let is_free = |better: &Better| {
             let mut stores = better.shard.voters().map(|voter| voter.store).chain([better.to]);
             stores.all(|store| !self.busy.contains(&store))
+                && may_send(copies, better.shard)
+                && copies.may_receive(better.to, Purpose::Move)
         };
         too_full.into_iter().rev().filter(|(_, from)| !self.busy.contains(from)).filter_map(|(_, from)| best(from)).find(is_free)
     }
 
     /// The smallest one that can move from the store with most replicas to the one with fewest, if not from that one then from the next.
-    fn for_numbers(&self, stores: &Stores) -> Option<Better<'a>> {
+    ///
+    /// Once a better move may be waiting for a busy node, replicas move only from above the mean to below it. Others might have to move again.
+    fn for_numbers(&self, stores: &Stores, copies: &Copies) -> Option<Better<'a>> {
         let disk_use_max = stores.disk_use_max(self.policy.disk_band_points / 2);
         let mut by_held: Vec<(usize, StoreId)> = self.by_store.keys().map(|store| (stores.replicas(*store), *store)).collect();
         by_held.sort_unstable();
+        let mut has_skipped = false;
         for (most, from) in by_held.iter().rev() {
-            for (_, to) in by_held.iter().take_while(|(least, _)| least + self.band < *most) {
+            for (_, to) in by_held.iter().take_while(|(least, _)| self.ratio * least + self.band < *most) {
+                if has_skipped && !(stores.is_above_mean(*from) && stores.is_below_mean(*to)) {
+                    break;
+                }
+                if !copies.may_receive(*to, Purpose::Move) {
+                    has_skipped = true;
+                    continue;
+                }
                 let could = |shard: &&&ShardView| {
                     stores.disk_use(*to, shard.file_bytes.into()) <= disk_use_max && could_move(stores, shard, *from, *to, self.policy)
                 };
                 // What came here by a move goes last, so that none moves twice; a follower moves without an election.
                 let rank = |shard: &&&ShardView| {
                     let voter = shard.voters().find(|voter| voter.store == *from);
-                    (voter.map(|voter| (voter.came_later(), Some(voter.peer) == shard.leader)), shard.file_bytes)
+                    let must_wait = !may_send(copies, shard);
+                    (voter.map(|voter| (voter.came_later(), must_wait, Some(voter.peer) == shard.leader)), shard.file_bytes)
                 };
-                let found = self.by_store[from].iter().filter(could).min_by_key(rank);
-                if let Some(shard) = found {
+                let Some(shard) = self.by_store[from].iter().filter(could).min_by_key(rank) else { continue };
+                if may_send(copies, shard) {
                     let cause = Cause::Fuller { store: *from, replicas: *most };
                     return Some(Better { shard, from: *from, to: *to, cause });
                 }
+                has_skipped = true;
             }
         }
         None
     }
+}
+
+/// Whether the leader of a shard has room to send it.
+fn may_send(copies: &Copies, shard: &ShardView) -> bool {
+    shard.leading().is_some_and(|leader| copies.may_send(leader.store, Purpose::Move))
 }
 
 /// Whether a replica may go from one store to another: the shard is as spread as before, and whoever decides anew once it is copied decides alike.

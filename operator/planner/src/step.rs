@@ -285,7 +285,7 @@ pub enum Waiting {
         /// Why it needs one; none where the shard only has fewer voters than declared.
         cause: Option<Cause>,
     },
-    /// As many shards change members as may at a time.
+    /// Its leader sends as many copies as it may at a time, or the store that it needs receives as many.
     MovesInFlight {
         /// Which shard waits its turn.
         shard: ShardId,

@@ -48,6 +48,8 @@ pub(crate) struct Stores<'a> {
     disk_mean: u64,
     /// How many stores that stay each zone has.
     stores_per_zone: Vec<usize>,
+    /// How many replicas each store that stays would hold if all held the same: rounded down, and up.
+    replicas_mean: (usize, usize),
 }
 
 /// How many pairs of replicas share a zone where they are spread as far as the zones allow.
@@ -88,7 +90,18 @@ impl<'a> Stores<'a> {
         let known = disks().filter(|disk_bytes| *disk_bytes > 0).count().max(1) as u64;
         let disk_bytes = (disks().sum::<u64>() / known).saturating_mul(disks().count() as u64);
         let disk_mean = share(bytes, disk_bytes).unwrap_or_default();
-        Stores { view, policy, held, disk_mean, stores_per_zone }
+        let (replicas, stores) = (view.shards.iter().map(|shard| policy.voters_of(shard)).sum::<usize>(), disks().count().max(1));
+        Stores { view, policy, held, disk_mean, stores_per_zone, replicas_mean: (replicas / stores, replicas.div_ceil(stores)) }
+    }
+
+    /// Whether a store can take a replica without exceeding the mean, and so would not have to pass one on.
+    pub(crate) fn is_below_mean(&self, store: StoreId) -> bool {
+        self.replicas(store) < self.replicas_mean.0
+    }
+
+    /// Whether a store can give a replica without falling below the mean, and so would not get one back.
+    pub(crate) fn is_above_mean(&self, store: StoreId) -> bool {
+        self.replicas(store) > self.replicas_mean.1
     }
 
     pub(crate) fn replicas(&self, store: StoreId) -> usize {
@@ -210,6 +223,11 @@ impl<'a> Stores<'a> {
 
     /// The store that shall take the replica: able, without one of this shard, in the zone that has fewest of it, and there on a machine of its own.
     pub(crate) fn best(&self, shard: &ShardView, gone: Option<PeerId>) -> Option<StoreId> {
+        self.best_avoiding(shard, gone, |_| false)
+    }
+
+    /// The same, but a busy store comes after the others that are as good for the spread and for disks.
+    pub(crate) fn best_avoiding(&self, shard: &ShardView, gone: Option<PeerId>, is_busy: impl Fn(StoreId) -> bool) -> Option<StoreId> {
         let kept: Vec<&MemberView> = shard.voters().filter(|member| Some(member.peer) != gone).collect();
         let in_zone = |zone: &str| {
             kept.iter().filter(|member| self.view.nodes.get(&member.store).is_some_and(|node| node.location.zone == zone)).count()
@@ -231,6 +249,7 @@ impl<'a> Stores<'a> {
             shard_replicas_in_zone: in_zone(&node.location.zone),
             shard_replicas_on_machine: working.iter().filter(|other| other.location.shares_machine(&node.location)).count(),
             is_disk_too_full: self.disk_use(*store, shard.file_bytes.into()) > disk_use_max,
+            is_busy: is_busy(*store),
             replicas: self.replicas(*store),
             store: *store,
         });

@@ -151,6 +151,8 @@ pub struct ShardView {
     pub committed: u64,
     /// The size of its files on the store that tells of it, in bytes. Its other replicas take about as much.
     pub file_bytes: u64,
+    /// Whether its split is ordered, or it still trims or compacts after one. Both halves then count the files that they share.
+    pub is_splitting: bool,
     /// The replication factor of its table, where that has one of its own.
     pub replication_factor: Option<u8>,
     /// The load of its leader; `None` while nobody leads, or the leader does not say.

@@ -8,7 +8,7 @@ use crate::{
     decide,
     decision::Decision,
     error::Error,
-    limits::{CLUSTER_RETRY_LAST, OBSERVE_DEADLINE, WORK_SHOWN_MAX},
+    limits::{CLUSTER_RETRY_LAST, OBSERVE_DEADLINE},
     observation::Observation,
     observe,
     seen::Seen,
@@ -185,10 +185,7 @@ fn shard_events(before: &KVClusterStatus, now: &KVClusterStatus) -> Vec<(&'stati
     events.extend(
         (recovered > 0).then(|| ("ShardsRecovered", format!("{recovered} shards go on from one survivor each: see status.recovered"))),
     );
-    // One may also leave a full list unfinished.
-    if now.splits.len() < WORK_SHOWN_MAX {
-        events.extend(only_in(before, now, "SplitFinished", "are split into"));
-    }
+    events.extend(only_in(before, now, "SplitFinished", "are split into"));
     events
 }
 

@@ -55,6 +55,7 @@
 mod classes;
 mod dns;
 mod kubernetes;
+mod large;
 mod nodes;
 mod standby;
 mod trouble;
@@ -392,6 +393,11 @@ impl World {
 
     fn pass(&mut self) -> String {
         let (decision, shown) = self.look();
+        self.carry_out(decision);
+        shown
+    }
+
+    fn carry_out(&mut self, decision: Decision) {
         for act in &decision.acts {
             match act {
                 act if self.rejection(act).is_some() => {}
@@ -416,7 +422,6 @@ impl World {
             }
         }
         self.seen.cluster.status = Some(KVClusterStatus { ..decision.status });
-        shown
     }
 
     fn command(&mut self, words: &[&str]) -> String {

@@ -22,7 +22,7 @@ fn after(halves: [u64; 2], change: impl FnOnce(&mut Observation)) -> Observation
 }
 
 #[test]
-fn large_shards_split_by_default_and_one_at_a_time() {
+fn large_shards_split_by_default_and_are_ordered_one_at_a_time() {
     for (halves, splits) in [([15, 16], 0), ([16, 17], 1), ([1, 40], 0)] {
         let seen = after(halves, |_| {});
         assert_eq!(catalog(&seen).splits.len(), splits, "{halves:?}: {:?}", seen.cluster.status);

@@ -19,7 +19,7 @@ use provisioner::Provisioner;
 use retention::Retention;
 use strata_archive::{format::documents::MemberDocument, restore::Plan};
 use strata_base::{FeatureLevel, IncarnationId, PeerId, ShardId, SlotRange, StoreId, TableId};
-use strata_node_api::{Catalog, Member, OrderKind, ShardReport, Split, TableShard};
+use strata_node_api::{Catalog, Member, OrderKind, ShardReport, Split, SplitWork, TableShard};
 
 const FIRST_INCARNATION: IncarnationId = IncarnationId(7);
 
@@ -150,6 +150,9 @@ pub(crate) fn follow_splits(cx: &mut Context, cluster: &mut Cluster) -> Option<C
     if catalog.default_shards.len() > cluster.shards.len() {
         cluster.shards = catalog.default_shards.iter().map(|shard| (shard.shard, shard.slots)).collect();
         cx.counts.splits += 1;
+        let earlier = catalog.splits.iter().filter(|split| split.point.is_some()).rev().skip(1);
+        let mut leaders = earlier.flat_map(|split| [split.parent, split.child]).filter_map(|half| cluster.leader(half));
+        cx.counts.concurrent_splits += u64::from(leaders.any(|(_, led)| led.split_work == Some(SplitWork::Trimming)));
         cx.tell(format!("a split is published: {:?}", catalog.splits.last()));
     }
     Some(catalog)

@@ -15,7 +15,7 @@ use crate::{
 use std::sync::Arc;
 use strata_base::ShardId;
 use strata_engine::tablet::{MemoryTablet, Tablet, TabletChange, TabletFamily, TabletStore};
-use strata_node::host::{Event, FilesWork, MachineId, Making};
+use strata_node::host::{Event, FilesDone, FilesWork, MachineId, Making};
 
 /// The disk writes a tablet; the host hears of it a little later.
 pub(super) fn flush(
@@ -104,7 +104,9 @@ pub(super) fn work_with_files(cx: &mut Context, cluster: &mut Cluster, observer:
     let delay = cx.rng.store.u64(100..5 * MILLI);
     let files = &mut cluster.nodes[node].disk.files;
     files.free_at = files.free_at.max(now) + delay;
-    let wait = files.free_at - now;
+    // A count has a thread of its own, and holds up no other work.
+    let has_counted_keys = matches!(done, Some(FilesDone::CountedForeign { result: Ok(Some(_)), .. }));
+    let wait = files.free_at - now + cx.options.trim_micros.filter(|_| has_counted_keys).unwrap_or(0);
     if let Some(done) = done {
         cluster.nodes[node].arrive_after(cx, wait, Event::Files(Box::new(done)));
     }

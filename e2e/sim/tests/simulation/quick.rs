@@ -88,6 +88,13 @@ fn shards_split() -> Result<(), Failure> {
 }
 
 #[test]
+fn operators_split_several_shards_at_once() -> Result<(), Failure> {
+    let fits: fn(&Options) -> bool = |of| of.trim_micros.is_some() && of.shards > 2 && !of.loses_quorum;
+    check(without_bucket, fits, |of| of.concurrent_splits > 0)?;
+    check(with_one_loss, fits, |of| of.concurrent_splits > 0 && of.restores > 0)
+}
+
+#[test]
 fn operators_found_and_repair_a_cluster() -> Result<(), Failure> {
     check(
         without_bucket,

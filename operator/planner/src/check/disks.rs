@@ -1,6 +1,6 @@
 //! What moves do to disks, judged in percent of each disk, and not in the units of the picker.
 
-use super::{Rule, Verdict, is_silent, pairs};
+use super::{Begun, Rule, Verdict, is_silent, pairs};
 use crate::{
     policy::Policy,
     step::{Action, Cause, Plan, Reason},
@@ -15,7 +15,7 @@ const FULL_BEFORE_AND_AFTER: (f64, f64) = (90.0, 95.0);
 const ROUNDING: f64 = 0.05;
 
 /// Judges every copy that a plan begins, and every one that it puts to use.
-pub(super) fn check_disks(view: &View, policy: &Policy, plan: &Plan, verdict: &mut Verdict) {
+pub(super) fn check_disks(view: &View, policy: &Policy, plan: &Plan, begun: &Begun, verdict: &mut Verdict) {
     for step in &plan.steps {
         let (shard, to) = match &step.action {
             Action::AddLearner { shard, store, .. } | Action::Swap { shard, store, .. } => (*shard, *store),
@@ -27,14 +27,14 @@ pub(super) fn check_disks(view: &View, policy: &Policy, plan: &Plan, verdict: &m
         }
         match step.reason {
             Reason::Needed(Cause::DiskFuller { store: from, .. }) => {
-                verdict.hold(Rule::LevelsDisks, levels(view, policy, plan, shard, (from, to)), step);
+                verdict.hold(Rule::LevelsDisks, levels(view, policy, begun, shard, (from, to)), step);
             }
             Reason::Needed(Cause::Fuller { .. }) => {
-                let after = fill(view, plan, to).0 + percent(shard.file_bytes, disk(view, to));
+                let after = fill(view, begun, to).0 + percent(shard.file_bytes, disk(view, to));
                 verdict.hold(Rule::KeepsDisksLevel, after <= fill_max(view, policy) + ROUNDING, step);
             }
             Reason::CaughtUp { cause: Some(Cause::DiskFuller { store: from, .. }), .. } => {
-                let is_level = fill(view, plan, to).0 <= fill(view, plan, from).1;
+                let is_level = fill(view, begun, to).0 <= fill(view, begun, from).1;
                 verdict.hold(Rule::LevelsDisks, is_level && keeps_spread(view, shard, from, to), step);
             }
             _ => {}
@@ -64,20 +64,13 @@ fn has_room(view: &View, shard: &ShardView, store: StoreId) -> bool {
 }
 
 /// How much of a disk shards take once all moves are finished. It depends on who makes way for learners, so this is the least and the most.
-fn fill(view: &View, plan: &Plan, store: StoreId) -> (f64, f64) {
-    let comes = |shard: &ShardView, to: Option<StoreId>| {
-        let added = plan.steps.iter().filter_map(|step| match &step.action {
-            Action::AddLearner { shard, store, .. } => Some((*shard, *store)),
-            _ => None,
-        });
-        added.into_iter().any(|(added, store)| added == shard.shard && to.is_none_or(|to| to == store))
-    };
+fn fill(view: &View, begun: &Begun, store: StoreId) -> (f64, f64) {
     let (mut least, mut most) = (0, 0);
     for shard in &view.shards {
         let is_member = shard.members.iter().any(|member| member.store == store);
-        let is_moving = || shard.members.iter().any(|member| !member.is_voter) || comes(shard, None);
+        let is_moving = || shard.members.iter().any(|member| !member.is_voter) || begun.contains_key(&shard.shard);
         least += if is_member && !is_moving() { shard.file_bytes } else { 0 };
-        most += if is_member || comes(shard, Some(store)) { shard.file_bytes } else { 0 };
+        most += if is_member || begun.get(&shard.shard) == Some(&store) { shard.file_bytes } else { 0 };
     }
     (percent(least, disk(view, store)), percent(most, disk(view, store)))
 }
@@ -97,8 +90,8 @@ pub(super) fn keeps_spread(view: &View, shard: &ShardView, from: StoreId, to: St
 }
 
 /// Whether the disk that gives a replica is too full, and the one that gets it stays emptier.
-fn levels(view: &View, policy: &Policy, plan: &Plan, shard: &ShardView, (from, to): (StoreId, StoreId)) -> bool {
-    let (giver, taker) = (fill(view, plan, from).1, fill(view, plan, to).0);
+fn levels(view: &View, policy: &Policy, begun: &Begun, shard: &ShardView, (from, to): (StoreId, StoreId)) -> bool {
+    let (giver, taker) = (fill(view, begun, from).1, fill(view, begun, to).0);
     let stays_below = taker + percent(shard.file_bytes, disk(view, to)) < giver - percent(shard.file_bytes, disk(view, from));
     stays_below && giver > fill_max(view, policy) && keeps_spread(view, shard, from, to)
 }

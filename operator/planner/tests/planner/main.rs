@@ -1,5 +1,6 @@
 //! The planner against golden scripts and against random clusters.
 
+mod copies;
 mod golden;
 mod load;
 mod property;

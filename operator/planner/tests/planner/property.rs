@@ -150,7 +150,7 @@ fn well_world(seeds: &Seeds) -> Option<World> {
 }
 
 /// Plans and obeys until nothing is left to do. Returns all steps.
-fn rest(world: &mut World) -> Vec<Action> {
+pub fn rest(world: &mut World) -> Vec<Action> {
     let mut steps = Vec::new();
     for _ in 0..PASSES_MAX {
         let made = sound_plan(world);
@@ -191,7 +191,7 @@ pub fn assert_balanced(world: &World) {
 }
 
 /// How many replicas each store holds.
-fn held(world: &World) -> BTreeMap<StoreId, usize> {
+pub fn held(world: &World) -> BTreeMap<StoreId, usize> {
     let mut held: BTreeMap<StoreId, usize> = world.view.nodes.keys().map(|store| (*store, 0)).collect();
     let members = world.view.shards.iter().flat_map(|shard| &shard.members);
     members.for_each(|member| *held.entry(member.store).or_default() += 1);
@@ -208,7 +208,6 @@ fn assert_fewest_moves(before: &BTreeMap<StoreId, usize>, after: &BTreeMap<Store
 /// A large cluster, with every fifth shard damaged: a disk lost, a replica stopped, a node silent for long, or all on one machine.
 fn large_world(nodes: u64, zones: u64, shards: u16) -> World {
     let mut world = World::new();
-    world.policy = Policy { moves_max: 256, ..Policy::default() };
     let zone = |store: u64| format!("zone-{}", store % zones);
     for store in 1..=nodes {
         let mut made = node(&zone(store), NodeState::Member);

@@ -70,6 +70,7 @@ pub fn shard(ordinal: u16, count: u16, members: Vec<MemberView>, leader: Option<
         leader,
         committed: COMMITTED,
         file_bytes: 0,
+        is_splitting: false,
         load: None,
     }
 }

@@ -1,9 +1,11 @@
 //! Which shard splits next, and when a split is finished.
 //!
-//! One split rewrites files at a time. The copying of cold values may take hours, and holds back only the two halves.
+//! Splits are ordered and published one at a time, which nodes enforce and retention relies on. Then they rewrite their files side by side,
+//! within the [limits of each node](rewrites). The copying of cold values may take hours, and holds back only the two halves.
 
 mod by_load;
 mod figures;
+mod rewrites;
 
 pub use by_load::LOAD_SPREAD;
 
@@ -11,9 +13,10 @@ use super::{Pass, shards_by_name};
 use crate::{
     decide::status,
     life,
-    limits::{SHARDS_MAX, SHARDS_RESERVED, SPLIT_ABOVE_BYTES, SPLIT_ABOVE_BYTES_MIN, SPLIT_DOUBLING_SHARDS, WORK_SHOWN_MAX},
+    limits::{SHARDS_MAX, SHARDS_RESERVED, SPLIT_ABOVE_BYTES, SPLIT_ABOVE_BYTES_MIN, SPLIT_DOUBLING_SHARDS},
     tables, view,
 };
+use rewrites::Rewrites;
 use std::cmp::Reverse;
 use strata_base::{FeatureLevel, ShardId, SlotRange, TableId};
 use strata_crds::{AddingArchive, ErrorClass, SplitPolicy, SplitStatus};
@@ -34,6 +37,11 @@ enum Step {
 }
 
 impl Step {
+    /// Whether the halves have yet to free the files that they share.
+    fn rewrites_files(self) -> bool {
+        self <= Step::Work(SplitWork::Compacting)
+    }
+
     fn text(self) -> &'static str {
         match self {
             Step::Ordered => "the new shard is being created and archived",
@@ -55,7 +63,7 @@ impl Pass<'_> {
     /// Finishes splits, says how far the others are, and orders the next one.
     pub(super) fn go_on_splits(&mut self) {
         let open: Vec<(Split, Step)> = self.catalog.splits.iter().filter_map(|split| Some((*split, self.step_of(split)?))).collect();
-        self.decision.status.splits = open.iter().rev().take(WORK_SHOWN_MAX).map(|(split, step)| self.split_status(split, *step)).collect();
+        self.decision.status.splits = open.iter().rev().map(|(split, step)| self.split_status(split, *step)).collect();
         if let Some((split, step)) = open.last() {
             self.wait(format!("shard {} is being split: {}", split.parent, step.text()));
         }
@@ -64,20 +72,25 @@ impl Pass<'_> {
             return;
         }
         self.next.splits = open.iter().map(|(split, _)| *split).collect();
-        let is_busy = self.next != *self.catalog || open.iter().any(|(_, step)| *step <= Step::Work(SplitWork::Compacting));
+        let is_busy = self.next != *self.catalog || self.next.ordered_split().is_some();
         let Some(default_shards) = self.default_shards() else { return };
         let listed = Catalog { default_shards, ..self.next.clone() };
         let named = tables::active(self.seen).filter_map(|spec| Some((listed.named(&spec.name, TableState::Serving)?.id, &spec.split)));
         let policies: Vec<_> = [(TableId::DEFAULT, &self.seen.cluster.spec.split)].into_iter().chain(named).collect();
         let mut wanted: Vec<Split> = policies.iter().flat_map(|(table, policy)| self.wanted(&listed, *table, policy.as_ref())).collect();
         let by_load = policies.iter().filter(|(_, policy)| policy.as_ref().is_some_and(|policy| policy.by_load));
-        wanted.extend(self.wanted_by_load(&listed, &Vec::from_iter(by_load.map(|(table, _)| *table))));
+        let busy_shards = self.wanted_by_load(&listed, &Vec::from_iter(by_load.map(|(table, _)| *table)));
+        // Rewrites make nodes look busy, and their splits may have spread the load already.
+        if open.iter().all(|(_, step)| !step.rewrites_files()) {
+            wanted.extend(busy_shards);
+        }
         let Some(first) = wanted.first().filter(|_| !is_busy) else { return };
-        if let Some(split) = wanted.iter().find(|split| self.obstacle(split).is_none()) {
+        let rewrites = Rewrites::of(self, &open);
+        if let Some(split) = wanted.iter().find(|split| self.obstacle(split, &rewrites).is_none()) {
             self.wait(format!("shard {} is about to split", split.parent));
             self.next = listed;
             self.next.splits.push(*split);
-        } else if let Some(obstacle) = self.obstacle(first) {
+        } else if let Some(obstacle) = self.obstacle(first, &rewrites) {
             self.wait(format!("shard {} is split once {obstacle}", first.parent));
         }
     }
@@ -172,15 +185,20 @@ impl Pass<'_> {
     }
 
     /// What must happen before a split is ordered.
-    fn obstacle(&self, split: &Split) -> Option<&'static str> {
+    fn obstacle(&self, split: &Split, rewrites: &Rewrites) -> Option<&'static str> {
         let (policy, status) = (view::policy(&self.seen.cluster), &self.decision.status);
         let Some(shard) = self.view.shards.iter().find(|shard| shard.shard == split.parent) else { return Some("its replicas report") };
         let is_well = |member: &MemberView| {
             member.is_voter && !member.is_stopped && self.view.is_able(member.store, &policy) && shard.is_caught_up(member, &policy)
         };
         // Each half may rewrite its values before the shared files are freed.
-        let has_room = |member: &MemberView| {
-            self.view.nodes.get(&member.store).is_some_and(|node| node.disk_used_bytes + shard.file_bytes <= node.disk_bytes / 10 * 9)
+        let has_room = |member: &MemberView, reserved_bytes: u64| {
+            let node = self.view.nodes.get(&member.store);
+            node.is_some_and(|node| node.disk_used_bytes + reserved_bytes + shard.file_bytes <= node.disk_bytes / 10 * 9)
+        };
+        let must_wait = |member: &MemberView| {
+            let reserved_bytes = rewrites.reserved_bytes(member.store);
+            reserved_bytes > 0 && !has_room(member, reserved_bytes)
         };
         let mut archives = life::ours(self.seen, self.life).filter_map(|(_, report)| report.archive.as_ref());
         // In older builds, the halves of a split do not report that they need the source.
@@ -192,7 +210,10 @@ impl Pass<'_> {
             () if crate::decide::routine::awaits_backup(self.seen) => "the running backup is complete",
             () if archives.any(|archive| archive.problem.is_some()) => "the archive works again",
             () if shard.is_joint || !shard.members.iter().all(is_well) => "all its replicas are up, and none is being moved",
-            () if !shard.members.iter().all(has_room) => "its volumes have room for a second copy of it below 90%: raise spec.storage.size",
+            () if !rewrites.admit(shard) || shard.members.iter().any(must_wait) => "other splits on its nodes have freed their space",
+            () if !shard.members.iter().all(|member| has_room(member, 0)) => {
+                "its volumes have room for a second copy of it below 90%: raise spec.storage.size"
+            }
             () => return None,
         })
     }

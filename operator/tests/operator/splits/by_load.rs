@@ -5,9 +5,11 @@ use crate::{
     tables::pass,
 };
 use k8s_openapi::jiff::SignedDuration;
-use strata_base::ShardId;
+use strata_base::{Hlc, ShardId, SlotRange, TableId};
 use strata_crds::{ClusterPhase, Condition};
-use strata_node_api::{Averages, HotSlot, NodeLoad, Report, ShardLoad, ShardReport, ShardRole};
+use strata_node_api::{
+    Averages, HotSlot, NodeLoad, Report, ShardArchive, ShardLoad, ShardReport, ShardRole, Split, SplitPoint, SplitWork, TableShard,
+};
 use strata_operator::{
     decide::{LOAD_SPREAD, decide, is_news},
     observation::Observation,
@@ -222,6 +224,26 @@ fn an_even_load_that_fills_every_loop_it_gets_stops_splitting() {
         catalog(&seen).splits.len()
     });
     assert_eq!(outcomes, [1, 1, 1, 0, 0]);
+}
+
+#[test]
+fn no_shard_splits_by_load_while_another_one_is_rewritten() {
+    for (work, splits) in [(SplitWork::Compacting, 1), (SplitWork::CopyingColdValues, 2)] {
+        let mut seen = cluster("{}", "[{name: jobs, shards: 1, split: {byLoad: true}}]");
+        report(&mut seen, &busy_loop());
+        for report in seen.reports.values_mut() {
+            let (parent, child, point) = (report.shards[0].shard, report.shards[1].shard, SplitPoint { index: 5, term: 1, hlc: Hlc::ZERO });
+            let split = Split { table: TableId::DEFAULT, parent, child, slots: SlotRange::ALL, point: Some(point) };
+            report.tables.get_or_insert_default().catalog.splits = vec![split];
+            report.shards[..2].iter_mut().for_each(|half| half.split_work = Some(work));
+            let archive = ShardArchive { archived: 5, recovery_latest_millis: 0, lag_millis: 0, bytes_at_risk: 0, gaps: Vec::new() };
+            report.shards.iter_mut().for_each(|held| held.archive = Some(archive.clone()));
+            let listed = report.shards[..2].iter().map(|half| TableShard::serving(half.shard, half.slots)).collect();
+            report.tables.get_or_insert_default().catalog.default_shards = listed;
+        }
+        pass(&mut seen);
+        assert_eq!(catalog(&seen).splits.len(), splits, "{work:?}");
+    }
 }
 
 #[test]
