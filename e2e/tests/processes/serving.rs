@@ -2,7 +2,7 @@
 
 pub mod all_keys;
 pub mod followers;
-mod hot_keys;
+pub mod hot_keys;
 mod read_order;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -11,7 +11,7 @@ use std::{cell::Cell, time::Duration};
 use strata_base::SlotRange;
 use strata_e2e::{
     failure::Failure,
-    harness::{node_process::Settings, process::Options, socket::Socket, wait},
+    harness::{node_process::Settings, process::Options, resp::Connection, socket::Socket, wait},
     scene::{Scene, play},
     workload::{
         Size,
@@ -23,6 +23,21 @@ use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::TcpStream,
 };
+
+#[test]
+fn users_are_changed_through_one_node_after_another() -> Result<(), Failure> {
+    play("users_are_changed_through_one_node_after_another", Options::three_nodes(1), async |scene| {
+        scene.cluster.bootstrap().await?;
+        for (turn, node) in scene.cluster.indexes().cycle().take(12).enumerate() {
+            let mut client = Connection::open(scene.cluster.ports(node).plain).await?;
+            client.expect(&format!("ACL SETUSER user{turn} on nopass"), "OK").await?;
+            if turn > 0 {
+                client.expect(&format!("ACL DELUSER user{}", turn - 1), "1").await?;
+            }
+        }
+        Ok(())
+    })
+}
 
 #[test]
 fn three_nodes_serve_both_ports() -> Result<(), Failure> {

@@ -91,7 +91,7 @@ async fn hot_keys_of(scene: &Scene, node: usize) -> Result<Vec<HotKey>, Failure>
 }
 
 /// A page of the status port, with its header.
-async fn page(scene: &Scene, node: usize, path: &str) -> Result<String, Failure> {
+pub async fn page(scene: &Scene, node: usize, path: &str) -> Result<String, Failure> {
     let read = async {
         let mut stream = TcpStream::connect(("127.0.0.1", scene.cluster.ports(node).status)).await?;
         stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\r\n").as_bytes()).await?;

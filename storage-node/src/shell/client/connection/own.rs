@@ -2,7 +2,7 @@
 
 use super::{Connection, Pipeline, Waiting, record::Timer};
 use crate::shell::client::cluster_settings;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use std::{io, ops::ControlFlow};
 use strata_kv::{ErrorReply, Reply, command::Call, connection::transaction::Execution};
 use tracing::Instrument;
@@ -94,6 +94,13 @@ impl Connection {
         let may_change = changes(call.spec.name) || matches!(&execution, Some(Ok(execution)) if execution.has(changes));
         // One after the other, so that each hears what became of its own change.
         let _alone = if may_change { Some(node.shared.changing.lock().await) } else { None };
+        // The client's last change may have gone through another node a moment ago.
+        if may_change
+            && call.spec.name.starts_with("acl|")
+            && let Err(error) = cluster_settings::learn(&node, &self.router.of_table(Bytes::new())).await
+        {
+            return Reply::Error(error);
+        }
         self.router.note_announcement(&mut self.client, &self.session.library_name, call);
         let reply = match execution {
             Some(Ok(execution)) => self.execute(execution).await,
