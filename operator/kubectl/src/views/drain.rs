@@ -22,8 +22,8 @@ pub const LABEL_CLUSTER: &str = "strata.dev/cluster";
 /// The taint of a cordoned machine.
 const TAINT_CORDON: &str = "node.kubernetes.io/unschedulable";
 
-/// How to get replicas off a machine.
-const MOVE: &str = "move a pod: run kubectl delete pvc data-POD --wait=false, and then kubectl drain";
+/// How to wait until replicas have moved.
+const WAIT: &str = "wait with kubectl strata moves --wait";
 
 /// The pod of a storage node.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -184,9 +184,11 @@ impl Facts {
         let is_changing = voters < members.len() || voters % 2 == 0;
         match () {
             () if here == 0 || (2 * staying > members.len() && 2 * staying_voters > voters) => BTreeSet::new(),
-            () if members.len() == 1 => only(&format!("the only replica is on this machine; raise replicationFactor, or {MOVE}")),
-            () if !is_changing && 2 * here > voters => only(&format!("most replicas are on this machine; add a machine, and {MOVE}")),
-            () if absences.is_empty() => only("a replica is being added or removed; wait with kubectl strata moves --wait"),
+            () if members.len() == 1 => only(&format!("the only replica is on this machine; raise replicationFactor, and {WAIT}")),
+            () if !is_changing && 2 * here > voters => {
+                only(&format!("most replicas are on this machine; add a machine and raise spec.nodes, and {WAIT}"))
+            }
+            () if absences.is_empty() => only(&format!("a replica is being added or removed; {WAIT}")),
             () => absences,
         }
     }
