@@ -2894,7 +2894,7 @@ spec:
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: 'quota.storage is not a size: write a whole number above zero with a unit, such as 200Gi'
+                    - message: 'quota.storage is not a size: write a whole number above zero with a unit of M or more, such as 200Gi'
                       rule: self.matches('^[1-9][0-9]{0,3}(Pi|P)$|^[1-9][0-9]{0,6}(Mi|Gi|Ti|M|G|T)$')
                   writeBytesPerSecondPerNode:
                     description: 'Each node delays the table''s writes while their arguments exceed this size per second. Default: no limit.'
@@ -3315,7 +3315,7 @@ spec:
                           nullable: true
                           type: string
                           x-kubernetes-validations:
-                          - message: 'quota.storage is not a size: write a whole number above zero with a unit, such as 200Gi'
+                          - message: 'quota.storage is not a size: write a whole number above zero with a unit of M or more, such as 200Gi'
                             rule: self.matches('^[1-9][0-9]{0,3}(Pi|P)$|^[1-9][0-9]{0,6}(Mi|Gi|Ti|M|G|T)$')
                         writeBytesPerSecondPerNode:
                           description: 'Each node delays the table''s writes while their arguments exceed this size per second. Default: no limit.'

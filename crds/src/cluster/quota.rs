@@ -12,7 +12,7 @@ pub struct Quota {
     /// it lies on the volume. Cold data in the bucket does not. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,3}(Pi|P)$|^[1-9][0-9]{0,6}(Mi|Gi|Ti|M|G|T)$')")
-        .message("quota.storage is not a size: write a whole number above zero with a unit, such as 200Gi"))]
+        .message("quota.storage is not a size: write a whole number above zero with a unit of M or more, such as 200Gi"))]
     pub storage: Option<Size>,
     /// Each node delays the table's commands beyond this rate. Default: no limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]

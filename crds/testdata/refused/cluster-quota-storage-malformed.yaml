@@ -1,4 +1,4 @@
-# refused: quota.storage is not a size: write a whole number above zero with a unit, such as 200Gi
+# refused: quota.storage is not a size: write a whole number above zero with a unit of M or more, such as 200Gi
 apiVersion: strata.dev/v1alpha1
 kind: KVCluster
 metadata:

@@ -1,5 +1,6 @@
 //! A table at its quotas, beside one without any.
 
+use crate::serving::hot_keys::page;
 use futures_util::future::try_join_all;
 use std::{
     cell::Cell,
@@ -68,6 +69,9 @@ fn a_table_at_its_quota_of_storage_refuses_growth_until_keys_are_deleted() -> Re
         until_at_quota(scene, true).await?;
         let keys: usize = client.call("DBSIZE").await?.to_string().parse().map_err(Failure::of("read DBSIZE"))?;
         assert!(keys * 2_750 >= 16 << 20, "only {keys} keys were taken");
+        let metrics = page(scene, 0, "/metrics").await?;
+        let used = metrics.lines().find_map(|line| line.strip_prefix(r#"strata_quota_storage_used_ratio{table="tenant"} "#)?.parse().ok());
+        assert!(used.is_some_and(|used: f64| (0.95..2.0).contains(&used)), "{used:?}");
 
         scene.cluster.restart(1).await?;
         scene.cluster.until_whole().await?;

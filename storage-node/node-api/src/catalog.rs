@@ -170,6 +170,9 @@ pub struct TablesReport {
     pub closed: BTreeSet<ShardId>,
     /// How far it is with fetching the staged load of that version.
     pub load: Option<RestoreReport>,
+    /// The size of each table that has a quota of storage, in bytes.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sizes: BTreeMap<TableId, u64>,
     /// The tables that it does not let grow, because they have reached their quota of storage.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub at_quota: BTreeSet<TableId>,

@@ -250,7 +250,13 @@ fn report() -> Report {
         problem: Some(problem()),
     };
     Report {
-        tables: Some(TablesReport { catalog: catalog(), closed: [ShardId(6)].into(), load: None, at_quota: Default::default() }),
+        tables: Some(TablesReport {
+            catalog: catalog(),
+            closed: [ShardId(6)].into(),
+            load: None,
+            sizes: Default::default(),
+            at_quota: Default::default(),
+        }),
         version: "0.1.0".to_owned(),
         newest_level: Default::default(),
         takes_outlines: false,

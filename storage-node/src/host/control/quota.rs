@@ -17,22 +17,32 @@ impl Sizes {
         self.0.extend(sizes.iter().map(|size| (size.shard, *size)));
     }
 
-    /// The tables that may not grow, given those that could not so far. A size from before a split would count the child's half twice.
-    fn tables_at_quota(&mut self, routes: &RouteTable, before: &BTreeSet<TableId>) -> BTreeSet<TableId> {
+    /// The size of each table, in bytes.
+    pub(super) fn of_tables(&self, routes: &RouteTable) -> BTreeMap<TableId, u64> {
         let mut sums = BTreeMap::<TableId, u64>::new();
-        self.0.retain(|shard, size| {
-            let Some(route) = routes.by_shard(*shard).filter(|route| route.slots.last() == size.last_slot) else { return false };
-            let sum = sums.entry(route.table).or_default();
+        for (table, size) in self.0.values().filter_map(|size| Some((table_of(routes, size)?, size))) {
+            let sum = sums.entry(table).or_default();
             *sum = sum.saturating_add(size.bytes);
-            routes.catalog().quota_of(route.table).is_some()
-        });
+        }
+        sums
+    }
+
+    /// The tables that may not grow, given those that could not so far.
+    fn tables_at_quota(&mut self, routes: &RouteTable, before: &BTreeSet<TableId>) -> BTreeSet<TableId> {
+        self.0.retain(|_, size| table_of(routes, size).is_some());
         let is_reached = |(table, sum): &(TableId, u64)| {
             let percent = if before.contains(table) { limits::QUOTA_RESUME_PERCENT } else { 100 };
             let quota = routes.catalog().quota_of(*table).and_then(|quota| quota.storage_bytes);
             quota.is_some_and(|bytes| u128::from(*sum) * 100 >= u128::from(bytes) * u128::from(percent))
         };
-        sums.into_iter().filter(is_reached).map(|(table, _)| table).collect()
+        self.of_tables(routes).into_iter().filter(is_reached).map(|(table, _)| table).collect()
     }
+}
+
+/// The table with a quota for which a size counts. One from before a split would count the child's half twice.
+fn table_of(routes: &RouteTable, size: &ShardSize) -> Option<TableId> {
+    let route = routes.by_shard(size.shard).filter(|route| route.slots.last() == size.last_slot)?;
+    routes.catalog().quota_of(route.table).map(|_| route.table)
 }
 
 impl Control {

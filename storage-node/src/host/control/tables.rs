@@ -194,6 +194,7 @@ impl Control {
             catalog: Catalog::clone(catalog),
             closed: self.state.routes.closed().clone(),
             load: None,
+            sizes: self.sizes.of_tables(&self.state.routes),
             at_quota: self.state.tables_at_quota.clone(),
         })
     }

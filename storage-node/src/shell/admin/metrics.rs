@@ -13,7 +13,7 @@ use crate::shell::{
 };
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 use strata_engine::tablet::CacheUsage;
-use strata_node_api::{ArchiveReport, Heard, Report, ShardReport, ShardRole};
+use strata_node_api::{ArchiveReport, Heard, Report, ShardReport, ShardRole, TableState};
 use strata_telemetry::metrics::Metric;
 
 /// A node at the time of a scrape.
@@ -201,6 +201,17 @@ pub const METRICS: &[Metric<Scrape>] = &[
     }),
     Metric::gauge("strata_quota_full_tables", &[], "Tables that have reached their quota of storage.", |node, out| {
         out.set(node.report.tables.as_ref().map_or(0, |tables| tables.at_quota.len() as u64));
+    }),
+    Metric::gauge("strata_quota_storage_used_ratio", &["table"], "Size of a table, divided by its quota of storage.", |node, out| {
+        let Some(tables) = &node.report.tables else { return };
+        for (table, bytes) in &tables.sizes {
+            let quota = tables.catalog.quota_of(*table).and_then(|quota| quota.storage_bytes);
+            // The predecessor and the successor of a table have its name.
+            let name = tables.catalog.table(*table).map_or(Some("default"), |of| (of.state == TableState::Serving).then_some(&of.name[..]));
+            if let Some((name, quota)) = name.zip(quota) {
+                out.add(&[&name], *bytes as f64 / quota as f64);
+            }
+        }
     }),
     Metric::counter("strata_client_connections_refused_total", &[], "Connections refused because there were too many.", |node, out| {
         out.set(node.counters.refused.load(Relaxed));
