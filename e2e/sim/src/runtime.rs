@@ -25,6 +25,8 @@ pub(crate) struct Context {
     pub(crate) rng: Rngs,
     /// The number of times that all faults were healed. A fault that was scheduled in an earlier era does not happen.
     pub(crate) era: u64,
+    /// Whether a disk read now and then takes seconds. That goes on after faults are healed.
+    pub(crate) has_late_reads: bool,
     pub(crate) trace: Trace,
     pub(crate) journal: Journal,
     pub(crate) counts: Counts,
@@ -41,6 +43,7 @@ impl Context {
             queue: Queue::default(),
             rng: Rngs::of(run.seed),
             era: 0,
+            has_late_reads: true,
             trace: Trace::default(),
             journal: Journal::default(),
             counts: Counts::default(),

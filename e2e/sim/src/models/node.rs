@@ -238,7 +238,7 @@ impl Node {
 
     /// Draws the latency of a disk read. Some take so long that another node leads before they read.
     pub(crate) fn read_delay(&self, cx: &mut Context) -> u64 {
-        let (slowness, is_late) = (self.slowness(cx), cx.rng.disks.u8(..20) == 0);
+        let (slowness, is_late) = (self.slowness(cx), cx.rng.disks.u8(..20) == 0 && cx.has_late_reads);
         if is_late { cx.rng.disks.u64(MILLI..2_000 * MILLI) } else { slowness * cx.rng.disks.u64(50..2 * MILLI) }
     }
 

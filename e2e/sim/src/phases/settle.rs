@@ -50,7 +50,15 @@ fn audit(sim: &mut Simulation) -> Result<(), Violation> {
         return Ok(());
     }
     sim.workloads.transactions.order_audits();
-    let is_audited = sim.run_until(sim.cx.now() + SERVING_BOUND, |sim| sim.workloads.transactions.is_audited())?;
+    let wait = |sim: &mut Simulation| sim.run_until(sim.cx.now() + SERVING_BOUND, |sim| sim.workloads.transactions.is_audited());
+    let mut is_audited = wait(sim)?;
+    // A record notes the minute of its last use. With the ages here, which are below the minimum of `coldAfter`, the next walk takes a key
+    // that has just come home. An audit needs all its keys at once, so it must not wait for the disk for longer than a walk takes.
+    if !is_audited && sim.cx.options.cold_after_millis.is_some() {
+        sim.cx.has_late_reads = false;
+        is_audited = wait(sim)?;
+        sim.cx.has_late_reads = true;
+    }
     sim.workloads.transactions.check_history()?;
     must_live(is_audited, || format!("everything is mended, and no transaction gets the accounts: {}", sim.cluster.describe_replicas()))
 }
