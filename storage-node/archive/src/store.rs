@@ -159,6 +159,26 @@ pub enum Range {
     Last(u64),
 }
 
+impl Range {
+    /// The offsets that it covers in an object of `size` bytes.
+    pub(crate) fn within(self, size: u64) -> std::ops::Range<u64> {
+        match self {
+            Range::All => 0..size,
+            Range::From { offset, length } => offset.min(size)..offset.saturating_add(length).min(size),
+            Range::Last(length) => size.saturating_sub(length)..size,
+        }
+    }
+
+    /// Fails if an answer has fewer bytes than the object has in this range. That is a failure of the link, and no damage.
+    pub(crate) fn require_whole(self, what: &str, bytes: &[u8], size: u64) -> Result<(), ObjectError> {
+        let (covered, received) = (self.within(size), bytes.len() as u64);
+        if received >= covered.end - covered.start {
+            return Ok(());
+        }
+        Err(ObjectError::new(ErrorClass::Unreachable, format!("{what}: the answer broke off after {received} bytes")))
+    }
+}
+
 /// A piece that a store acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {

@@ -239,7 +239,8 @@ impl<T> fmt::Debug for Task<T> {
 
 /// A response of the kind that the request asks for, or none for an absent object.
 fn expected(request: &Request, check: Check, answered: Answered) -> Result<Option<Response>, ObjectError> {
-    if let Ok(Response::Bytes { bytes, .. }) = &answered {
+    if let (Request::Get { key, range }, Ok(Response::Bytes { bytes, size })) = (request, &answered) {
+        range.require_whole(key, bytes, *size)?;
         check(bytes).map_err(|reason| ObjectError::damaged(request.key(), reason))?;
     }
     match (request, answered) {
@@ -278,6 +279,17 @@ mod tests {
         }
         assert_eq!(task.step(60_000, TaskEvent::Tick), []);
         assert!(task.failure().is_some() && task.finished().is_none());
+    }
+
+    #[test]
+    fn an_answer_that_breaks_off_is_asked_for_again() {
+        let mut task = Task::new(async |client| client.ask(&Place::default(), Request::get("key")).await.map(Response::into_bytes));
+        for (now_ms, bytes) in [(0, "va"), (1_000, "value")] {
+            for Call { id, .. } in task.step(now_ms, TaskEvent::Tick) {
+                task.step(now_ms, TaskEvent::Answered { id, answered: Ok(Response::Bytes { bytes: bytes.into(), size: 5 }) });
+            }
+        }
+        assert_eq!(task.finished(), Some(&Some("value".into())));
     }
 
     #[test]

@@ -179,13 +179,8 @@ fn no_upload(upload: &str) -> ObjectError {
 }
 
 fn cut(bytes: &Bytes, range: Range) -> Bytes {
-    let length = bytes.len() as u64;
-    let (from, to) = match range {
-        Range::All => (0, length),
-        Range::From { offset, length: wanted } => (offset.min(length), offset.saturating_add(wanted).min(length)),
-        Range::Last(wanted) => (length.saturating_sub(wanted), length),
-    };
-    bytes.slice(from as usize..to as usize)
+    let covered = range.within(bytes.len() as u64);
+    bytes.slice(covered.start as usize..covered.end as usize)
 }
 
 #[cfg(test)]

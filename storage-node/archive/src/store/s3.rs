@@ -152,6 +152,7 @@ async fn get(client: &Client, store: &S3Objects, key: String, range: Range, what
     let (size, expected) = sizes(&output);
     let bytes = read_body(output.body, expected, bytes_max, what).await?;
     let size = size.unwrap_or(bytes.len() as u64);
+    range.require_whole(what, &bytes, size)?;
     Ok((bytes, size, tag))
 }
 

@@ -224,6 +224,17 @@ fn reads_of_many_parts_that_end_early_do_not_add_up_to_damage() {
 }
 
 #[test]
+fn answers_that_break_off_again_and_again_are_no_damage() {
+    let world = world();
+    let plan = plan_of(&world);
+    for seed in 0..20 {
+        let (faults, mut node) = (PerMille { truncated: 600, ..PerMille::default() }, Node::default());
+        assert_eq!(run(&plan, &mut node, world.bucket.fork(), faults, seed, usize::MAX), Ok(true), "seed {seed}");
+        node.check();
+    }
+}
+
+#[test]
 fn a_link_too_slow_for_all_parts_together_gets_fewer_and_then_more_again() {
     let (part, size) = (Bytes::from(vec![0_u8; 1 << 20]), 24 << 20);
     let file = FileDocument { name: "000009.sst".into(), object: ObjectId(9), size, crc32: 0 };

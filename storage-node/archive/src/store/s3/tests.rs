@@ -1,7 +1,7 @@
 //! The client against servers on the loopback interface, each with one habit of a real store.
 
 use super::{S3Objects, S3Settings};
-use crate::store::{Credentials, Encryption, ErrorClass, Objects, Part, Request, Response, S3Options, Source, WebIdentity};
+use crate::store::{Credentials, Encryption, ErrorClass, Objects, Part, Range, Request, Response, S3Options, Source, WebIdentity};
 use std::{
     sync::{
         Arc, Mutex,
@@ -221,6 +221,15 @@ async fn a_bucket_is_versioned_only_if_a_read_names_a_version() {
         store.check(&Request::get("key"), Ok(()), 1).await;
         assert_eq!(store.client.is_versioned(), expected, "{of_read}");
     }
+}
+
+#[tokio::test]
+async fn an_answer_with_less_than_its_range_broke_off() {
+    let read = Request::Get { key: "key".into(), range: Range::From { offset: 2, length: 100 } };
+    let store = Store::start(S3Options::default(), |_| response(206, "content-range: bytes 2-6/7\r\n", "hello")).await;
+    store.check(&read, Ok(()), 1).await;
+    let store = Store::start(S3Options::default(), |_| response(206, "content-range: bytes 2-6/7\r\n", "hel")).await;
+    store.check(&read, Err(ErrorClass::Unreachable), 1).await;
 }
 
 #[tokio::test]
