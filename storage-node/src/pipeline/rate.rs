@@ -1,7 +1,7 @@
 //! Quotas of commands and of written bytes: token buckets at the client's node.
 //!
 //! A bucket is one number: the time until which it is spent. A command waits for that time, and adds its own cost. So commands pass in the
-//! order in which they came, and one that is larger than any burst passes too.
+//! order in which they came, and one that is larger than any burst passes too. Delays end in steps, so that commands pass in groups.
 
 use crate::limits;
 use std::{collections::BTreeMap, num::NonZeroU64, time::Duration};
@@ -50,8 +50,13 @@ impl Buckets {
         }
         buckets.commands_until = buckets.commands_until.max(now) + cost(1, quota.commands_per_second);
         buckets.bytes_until = buckets.bytes_until.max(now) + cost(written_bytes as u64, quota.write_bytes_per_second);
-        Ok(for_commands.max(for_bytes))
+        let delay = for_commands.max(for_bytes);
+        Ok(if delay.is_zero() { delay } else { next_step(now + delay) - now })
     }
+}
+
+fn next_step(time: Duration) -> Duration {
+    Duration::from_millis((time.as_nanos().div_ceil(1_000_000) as u64).next_multiple_of(limits::QUOTA_STEP_MILLIS))
 }
 
 fn cost(amount: u64, per_second: Option<NonZeroU64>) -> Duration {
@@ -84,6 +89,16 @@ mod tests {
         for counts in [served(table(300, 0), 1_000), served(table(0, 300_000), 1_000), served(table(300, 900_000), 1_000)] {
             assert!(counts.iter().all(|count| (1_000..=1_012).contains(count)), "{counts:?}");
         }
+    }
+
+    #[test]
+    fn a_delayed_pipeline_passes_in_groups() {
+        let (mut buckets, mut now, mut waits) = (Buckets::default(), SECOND, 0);
+        for _ in 0..10_000 {
+            let delay = buckets.take(table(1_000, 0), 0, now).expect("one client never waits long");
+            (now, waits) = (now + delay, waits + u64::from(!delay.is_zero()));
+        }
+        assert_eq!((now - SECOND + BURST, waits), (10 * SECOND, 9_900 / limits::QUOTA_STEP_MILLIS));
     }
 
     #[test]
