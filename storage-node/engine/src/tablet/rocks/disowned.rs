@@ -76,8 +76,13 @@ mod tests {
     fn halved(folder: &Path, value_bytes: usize) -> (RocksTabletStore, Arc<RocksTablet>) {
         let settings = RocksSettings { block_cache_bytes: 1 << 20, write_buffer_bytes: 64 << 20, open_files: 512, direct_io: false };
         let store = RocksTabletStore::new(folder, settings).expect("a store");
-        drop(store.create(ShardId(1), 1).expect("a tablet"));
-        let tablet = store.open_files(&store.path(ShardId(1), 1), false).expect("it opens");
+        let tablet = add_halved(&store, ShardId(1), value_bytes);
+        (store, tablet)
+    }
+
+    fn add_halved(store: &RocksTabletStore, shard: ShardId, value_bytes: usize) -> Arc<RocksTablet> {
+        drop(store.create(shard, 1).expect("a tablet"));
+        let tablet = store.open_files(&store.path(shard, 1), false).expect("it opens");
         let (mut rng, key) = (fastrand::Rng::with_seed(1), |number: u8| Bytes::from(vec![number]));
         let mut value = || std::iter::repeat_with(|| rng.u8(..)).take(value_bytes).collect::<Bytes>();
         let puts: Vec<_> = (0..200).map(|number| TabletChange::Put(TabletFamily::Data, key(number), value())).collect();
@@ -86,7 +91,18 @@ mod tests {
             tablet.write(changes).and_then(|()| tablet.flush()).expect("it takes changes");
         }
         tablet.disown(vec![(key(100), key(200))]);
-        (store, tablet)
+        tablet
+    }
+
+    #[test]
+    fn a_store_compacts_one_tablet_in_each_call() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (store, first) = halved(folder.path(), 900);
+        let tablets = [first, add_halved(&store, ShardId(2), 900)];
+        for left in [1, 0] {
+            store.compact_disowned(&|| ROOMY).expect("the disk has room");
+            assert_eq!(tablets.iter().filter(|tablet| tablet.has_disowned()).count(), left);
+        }
     }
 
     #[test]
