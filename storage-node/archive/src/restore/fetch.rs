@@ -348,7 +348,9 @@ impl Fetch {
         self.held_bytes -= ask.memory_bytes();
         self.in_flight_bytes -= ask.memory_bytes();
         let result = match answered {
-            Ok(Response::Bytes { bytes, size }) => range.require_whole(&key, &bytes, size).and_then(|()| self.got(&ask, &key, (bytes, size), effects)),
+            Ok(Response::Bytes { bytes, size }) => {
+                range.require_whole(&key, &bytes, size).and_then(|()| self.got(&ask, &key, (bytes, size), effects))
+            }
             Ok(_) => Err(ObjectError::new(ErrorClass::Internal, format!("{key}: not an answer to a read"))),
             Err(error) => Err(error),
         };
