@@ -55,7 +55,7 @@ const ON_REQUEST: [&str; 3] = ["Commandstats", "Latencystats", "Transactions"];
 struct Subject<'a> {
     statistics: &'a Statistics,
     facts: &'a NodeFacts,
-    port: Port,
+    session: &'a Session,
     now_ms: u64,
     replicas: u64,
     /// How many channels and patterns have listeners.
@@ -70,7 +70,7 @@ fn evaluate(arguments: &[Bytes], session: &mut Session, node: &dyn Node) -> Resu
     let mut listened = (0, 0);
     node.with_listeners(&mut |listeners| listened = (listeners.of(Kind::Channel).count(), listeners.of(Kind::Pattern).count()));
     let reads_all_keys = session.may_read_all_keys();
-    let subject = Subject { statistics, facts: &facts, port: session.port, now_ms, replicas, listened, reads_all_keys };
+    let subject = Subject { statistics, facts: &facts, session, now_ms, replicas, listened, reads_all_keys };
     let wanted = &arguments[1..];
     let is_wanted = |section: &str| {
         let is_default = !ON_REQUEST.contains(&section);
@@ -123,10 +123,11 @@ fn human(bytes: u64) -> String {
 
 fn server(subject: &Subject<'_>, text: &mut String) {
     let facts = subject.facts;
-    let (mode, port) = match subject.port {
+    let (mode, port) = match subject.session.port {
         Port::Plain => ("standalone", facts.plain_port),
         Port::Cluster => ("cluster", facts.cluster_port),
     };
+    let Session { table, keyspace, .. } = subject.session;
     let run_id = crate::connection::session::node_id(facts.store);
     lines(
         text,
@@ -134,6 +135,8 @@ fn server(subject: &Subject<'_>, text: &mut String) {
             ("redis_version", &REDIS_VERSION),
             ("strata_version", &facts.strata_version),
             ("strata_store_id", &facts.store),
+            ("strata_table", &if table.is_empty() { "default".into() } else { String::from_utf8_lossy(table) }),
+            ("strata_slots", &if keyspace.is_one_slot { "One" } else { "All" }),
             ("redis_mode", &mode),
             ("os", &facts.os),
             ("arch_bits", &usize::BITS),
@@ -278,7 +281,7 @@ fn cpu(subject: &Subject<'_>, text: &mut String) {
 }
 
 fn cluster(subject: &Subject<'_>, text: &mut String) {
-    lines(text, &[("cluster_enabled", &u8::from(subject.port == Port::Cluster))]);
+    lines(text, &[("cluster_enabled", &u8::from(subject.session.port == Port::Cluster))]);
 }
 
 fn keyspace(subject: &Subject<'_>, text: &mut String) {
