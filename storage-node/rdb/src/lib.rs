@@ -1,4 +1,4 @@
-//! Reads the RDB files of Redis and Valkey, from a disk or from a replication link.
+//! Reads the RDB files of Redis and Valkey, from a disk or from a replication link, and [writes](Writer) such files.
 //!
 //! ```text
 //! REDIS0011 ─► [metadata, libraries] ─► SELECTDB n ─► ([expiry] type key value)… ─► EOF ─► CRC-64 of all before
@@ -22,12 +22,14 @@
 
 mod input;
 mod support;
+mod writer;
 
 use bytes::Bytes;
 use input::Input;
 use std::io::Read;
 use strata_kv::format::rdb::{self, CHECKSUM, Field, Source, VERSION_MAX, Value, kind};
 pub use support::{TOO_LONG, shown, supported};
+pub use writer::Writer;
 
 /// The version of Valkey 9, which numbers versions and new types apart from Redis.
 const VALKEY_VERSION: u16 = 80;

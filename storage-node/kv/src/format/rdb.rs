@@ -27,8 +27,8 @@ mod dumped;
 pub mod packed;
 pub mod streams;
 
-pub use dump::dump;
-pub(crate) use dump::{put_string, seal};
+pub(crate) use dump::seal;
+pub use dump::{Outline, dump, put_length, put_string};
 pub use dumped::Dumped;
 pub use streams::Stream;
 

@@ -224,15 +224,15 @@ fn read_by_then(stream: &Stream, id: StreamId) -> Option<u64> {
 }
 
 /// Writes a stream as Redis 7.0 does.
-pub(super) fn write(stream: &Stream, out: &mut Vec<u8>) {
-    let nodes = nodes(&stream.entries);
-    put_length(out, nodes.len() as u64);
-    for node in nodes {
+pub(super) fn put_nodes(entries: &[(StreamId, Vec<Bytes>)], out: &mut Vec<u8>) {
+    for node in nodes(entries) {
         put_string(out, &node[0].0.to_be_bytes());
         put_string(out, &pack_node(node));
     }
-    put_length(out, stream.entries.len() as u64);
-    let first = stream.entries.first().map_or(StreamId::ZERO, |(id, _)| *id);
+}
+
+pub(super) fn put_state(stream: &Stream, length: u64, first: StreamId, out: &mut Vec<u8>) {
+    put_length(out, length);
     [stream.last, first, stream.max_deleted].into_iter().for_each(|id| put_id(out, id));
     put_length(out, stream.added);
     put_length(out, stream.groups.len() as u64);
@@ -245,7 +245,7 @@ fn put_id(out: &mut Vec<u8>, id: StreamId) {
 }
 
 /// Cuts entries into nodes of Redis's usual size.
-fn nodes(mut entries: &[(StreamId, Vec<Bytes>)]) -> Vec<&[(StreamId, Vec<Bytes>)]> {
+pub(super) fn nodes(mut entries: &[(StreamId, Vec<Bytes>)]) -> Vec<&[(StreamId, Vec<Bytes>)]> {
     const ENTRIES_MAX: usize = 100;
     const BYTES_MAX: usize = 4_096;
     let mut nodes = Vec::new();
