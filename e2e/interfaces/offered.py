@@ -92,7 +92,7 @@ def configuration(tree: Tree) -> Iterator[Interface]:
             facts = {f'env "{variable}"'} | {f"value {value}" for value in re.findall(r"\. ([A-Z]\w+): ", meaning)}
             stated = None if default.split(",")[0] in ("required", "none") else default
             yield setting(f"{parent}.{key}", parent, default == "required", stated, facts)
-    for variable in re.findall(r'variable: "(\w+)"', "".join(below(tree, "storage-node/follow/src/").values())):
+    for variable in re.findall(r'variable: "(\w+)"', "".join(text for path, text in tree.items() if path.endswith("/src/endpoint.rs"))):
         yield Interface(f"env strata-follow {variable}", set())
 
 

@@ -46,7 +46,7 @@ BREAKS = {
     "cut-over --from is gone": edit("storage-node/follow/src/main.rs", "CutOver", "Switch"),
     "--output has lost: value json": edit("operator/kubectl/src/terminal.rs", "    Json,\n", ""),
     "--table has lost: default default": edit("crds/src/cluster/mirror.rs", '&str = "default"', '&str = "main"'),
-    "SOURCE_PASSWORD is gone": edit("storage-node/follow/src/endpoint.rs", "SOURCE_PASSWORD", "PASSWORD"),
+    "SOURCE_PASSWORD is gone": edit("storage-node/client/src/endpoint.rs", "SOURCE_PASSWORD", "PASSWORD"),
     'zone has lost: env "STRATA_ZONE"': edit(CONFIGURATION, "STRATA_ZONE", "ZONE"),
     "limits.connections has lost: default 10000": edit(CONFIGURATION, "| 10000 |", "| 100 |"),
     "node.archive has become required": edit(CONFIGURATION, "This section is optional.", ""),

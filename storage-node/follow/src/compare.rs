@@ -3,23 +3,22 @@
 //! While `sync` runs the target is a little behind, so keys that differ are read again for a while. One that is never equal while it changes on the source is reported as
 //! not compared.
 
-mod digest;
-
-use crate::{
+use crate::limits::NAMED_KEYS_MAX;
+use clap::Args;
+use std::{collections::BTreeMap, time::Duration};
+use strata_client::{
     Error, Result,
     clock::{Timer, pause},
+    digest::{self, Digest},
     endpoint::BothArguments,
     key::Key,
-    limits::{NAMED_KEYS_MAX, PAGE_KEYS, PROGRESS, RETRY},
+    limits::{PAGE_KEYS, PROGRESS, RETRY},
     output::{Tally, log, say},
     plain::{self, Head, Kind},
     server::Server,
     source::Source,
     target::Target,
 };
-use clap::Args;
-use digest::Digest;
-use std::{collections::BTreeMap, time::Duration};
 use strata_kv::limits::STRING_BYTES_MAX;
 
 /// How far expire times may differ where a server has no PEXPIRETIME, in milliseconds.

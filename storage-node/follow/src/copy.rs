@@ -1,14 +1,15 @@
 //! `strata-follow copy`: one pass over all keys. It needs no replication, and misses what is written meanwhile.
 //!
-//! Keys are read by DUMP, which is fastest. They are read by [plain commands](crate::plain) where DUMP is missing, fails, or is known to change values.
+//! Keys are read by DUMP, which is fastest. They are read by [plain commands](strata_client::plain) where DUMP is missing, fails, or is known to change values.
 
-use crate::{
+use crate::marker::{self, Claim};
+use clap::Args;
+use strata_client::{
     Error, Result,
     clock::Timer,
     endpoint::BothArguments,
     key::{Content, Key},
     limits::{PROGRESS, RESTARTS_MAX},
-    marker::{self, Claim},
     output::{Tally, log, say},
     plain::{self, Piece, Walk},
     restore,
@@ -17,7 +18,6 @@ use crate::{
     target::{Target, refusal},
     wire::{Reply, Request},
 };
-use clap::Args;
 
 /// What to copy, and where to.
 #[derive(Args)]

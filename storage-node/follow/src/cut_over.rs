@@ -9,19 +9,21 @@
 //! target, since the source goes on to delete what expires.
 
 use crate::{
+    limits::POLL,
+    marker::{self, Position},
+};
+use clap::Args;
+use std::time::Duration;
+use strata_client::{
     Error, Result,
     clock::{Timer, pause},
     endpoint::BothArguments,
-    limits::POLL,
-    marker::{self, Position},
     output::{log, say},
     server::Server,
     source::Source,
     target::Target,
     wire::Request,
 };
-use clap::Args;
-use std::time::Duration;
 
 /// The setting by which a primary refuses writes, and a value that none can satisfy.
 const FENCE: &str = "min-replicas-to-write";

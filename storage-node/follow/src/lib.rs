@@ -19,39 +19,16 @@
 //! - The target must be empty at the start, unless `sync` resumes an earlier run. The program never empties it to make room.
 //! - What does not fit is counted and named, and blocks the cut-over unless it is accepted.
 //!
-//! ```
-//! use strata_follow::wire::{self, Reply};
-//!
-//! assert_eq!(wire::decode(&mut &b"*1\r\n:7\r\n"[..]).ok(), Some(Reply::Array(vec![Reply::Integer(7)])));
-//! ```
-//!
 //! Not done here, and why: a `sync` that is killed within its snapshot does not resume, since a source cannot send the same snapshot again. Decision 0035 has the alternatives.
 
-mod clock;
 pub mod compare;
-mod connection;
 pub mod copy;
 pub mod cut_over;
-mod endpoint;
-mod error;
-mod key;
 mod limits;
 mod link;
 mod marker;
 pub mod mirror;
-pub mod output;
-mod plain;
 mod replay;
 pub mod report;
-mod rescan;
-mod restore;
-mod server;
-mod source;
 mod spool;
-mod stream;
 pub mod sync;
-mod target;
-mod tls;
-pub mod wire;
-
-pub use error::{Error, Result};

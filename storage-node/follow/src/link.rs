@@ -5,20 +5,20 @@
 //! PSYNC id offset ─► +CONTINUE ─► commands…                                  after a broken connection, or a killed run
 //! ```
 
-use crate::{
+use crate::spool::Spool;
+use std::{
+    io::{self, BufRead, ErrorKind},
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+use strata_client::{
     Result,
     clock::{Timer, pause},
     connection::{Connection, explain},
     endpoint::Endpoint,
     limits::{RETRY, SILENCE_MAX},
     output::log,
-    spool::Spool,
     wire::{self, Request},
-};
-use std::{
-    io::{self, BufRead, ErrorKind},
-    sync::atomic::{AtomicU64, Ordering},
-    time::Duration,
 };
 
 /// How long a primary may take before it sends its snapshot, while it shows that it is alive.
@@ -103,7 +103,7 @@ fn continued(endpoint: &Endpoint, replication_id: &str, offset: u64) -> io::Resu
     }
 }
 
-fn no_snapshot(endpoint: &Endpoint, why: impl std::fmt::Display) -> crate::Error {
+fn no_snapshot(endpoint: &Endpoint, why: impl std::fmt::Display) -> strata_client::Error {
     endpoint.fails(format!("sends no snapshot ({why}): allow PSYNC and REPLCONF, or stop the writers and use `strata-follow copy`"))
 }
 

@@ -2,7 +2,8 @@
 
 use clap::Parser;
 use std::process::ExitCode;
-use strata_follow::{compare, copy, cut_over, mirror, output, report, sync};
+use strata_client::output;
+use strata_follow::{compare, copy, cut_over, mirror, report, sync};
 
 /// Moves a live Redis or Valkey into Strata: report, sync, compare, cut-over.
 ///

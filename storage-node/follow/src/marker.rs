@@ -12,18 +12,17 @@
 //!
 //! `sync` adds fields by which it can be resumed.
 
-use crate::{
+use crate::limits::POLL;
+use bytes::Bytes;
+use std::time::Duration;
+pub use strata_client::key::MARKER as KEY;
+use strata_client::{
     Error, Result,
     clock::{Timer, pause},
-    key::Key,
-    limits::{IN_FLIGHT_MAX, POLL},
+    limits::IN_FLIGHT_MAX,
     server::Server,
     wire::Reply,
 };
-use bytes::Bytes;
-use std::time::Duration;
-
-pub static KEY: Key = Key { database: 0, name: Bytes::from_static(b"strata-follow:incomplete") };
 
 /// How far the target is with one primary.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]

@@ -2,16 +2,17 @@
 //!
 //! It keeps no state, and ends only for wrong arguments. Whatever else holds it up is logged, and told to the standby for its status.
 
-use crate::{
+use crate::limits::{MIRROR_REST, MIRROR_SILENCE_MAX, POLL};
+use std::io::{self, ErrorKind};
+use strata_client::{
     Result,
     clock::{Timer, pause},
     connection::Connection,
     endpoint::{BothArguments, Endpoint},
-    limits::{MIRROR_REST, MIRROR_SILENCE_MAX, POLL, PROGRESS},
+    limits::PROGRESS,
     output::log,
     wire::{Reply, Request},
 };
-use std::io::{self, ErrorKind};
 use strata_kv::{
     format::mirror::{Page, ShardStatus},
     upkeep::mirror::{Plan, plan},

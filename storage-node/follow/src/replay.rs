@@ -16,16 +16,17 @@
 mod action;
 mod trusted;
 
-use crate::{
-    Error, Result,
-    key::{Content, Key},
-    limits::{EXPIRING_KEYS_MAX, NAMED_KEYS_MAX, SKEW_MILLIS_MAX},
-    wire::{Reply, Request},
-};
+use crate::limits::{EXPIRING_KEYS_MAX, NAMED_KEYS_MAX};
 pub use action::Write;
 use action::{Action, Expiry, action_of};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use strata_client::{
+    Error, Result,
+    key::{Content, Key},
+    limits::SKEW_MILLIS_MAX,
+    wire::{Reply, Request},
+};
 use strata_kv::{format::rdb::Value, protocol::slot::slot_of};
 use trusted::Trusted;
 use xxhash_rust::xxh3::xxh3_64_with_seed;

@@ -2,10 +2,12 @@
 //!
 //! The scan asks for type, size and idle time, none of which counts as a use of a key. Only values that may exceed a limit are read.
 
-use crate::{
+use crate::compare;
+use clap::Args;
+use std::collections::BTreeMap;
+use strata_client::{
     Result,
     clock::Timer,
-    compare,
     endpoint::SourceArguments,
     key::Key,
     limits::PROGRESS,
@@ -14,8 +16,6 @@ use crate::{
     source::Source,
     wire::{Reply, Request},
 };
-use clap::Args;
-use std::collections::BTreeMap;
 use strata_kv::{
     Layout,
     command::{

@@ -3,7 +3,7 @@
 //! Redis drops a replica that reads too slowly (`client-output-buffer-limit`), so the link never waits for the target. The files have no names: they go when they were
 //! read, or with the process.
 
-use crate::{Error, Result, limits::SEGMENT_BYTES, output::size};
+use crate::limits::SEGMENT_BYTES;
 use std::{
     collections::VecDeque,
     fs::File,
@@ -12,6 +12,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{Condvar, Mutex, MutexGuard},
 };
+use strata_client::{Error, Result, output::size};
 
 const UNPOISONED: &str = "nothing panics while it holds the spool";
 

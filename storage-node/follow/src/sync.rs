@@ -4,16 +4,9 @@ mod follower;
 mod resume;
 
 use crate::{
-    Error, Result,
-    endpoint::{BothArguments, Endpoint},
-    limits::READ_BYTES,
     link::Link,
     marker::{self, Claim},
-    output::{log, say},
-    server::{Libraries, Server},
-    source::{Source, own_slots},
     spool::Spool,
-    target::Target,
 };
 use clap::Args;
 use follower::Follower;
@@ -26,6 +19,15 @@ use std::{
         atomic::{AtomicU64, AtomicUsize},
     },
     thread::{self, Scope},
+};
+use strata_client::{
+    Error, Result,
+    endpoint::{BothArguments, Endpoint},
+    limits::READ_BYTES,
+    output::{log, say},
+    server::{Libraries, Server},
+    source::{Source, own_slots},
+    target::Target,
 };
 use strata_rdb::Reader;
 

@@ -1,7 +1,7 @@
 //! What a command of the replication stream means for the target.
 
-use crate::{key::Key, wire::Request};
 use bytes::Bytes;
+use strata_client::{key::Key, wire::Request};
 use strata_kv::command;
 
 /// Commands whose effect depends only on their arguments and on the values of their keys, and that set no expire time. Others are never replayed by default.

@@ -2,8 +2,9 @@
 //!
 //! Of any other key it knows neither which commands the killed run has applied, nor when it expires on the target. To forget a key is safe, and costs a copy.
 
-use crate::{key::Key, limits::TRUSTED_KEYS_MAX};
+use crate::limits::TRUSTED_KEYS_MAX;
 use std::collections::BTreeSet;
+use strata_client::key::Key;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Hashes of keys, in two generations, so that keys in steady use are never forgotten.

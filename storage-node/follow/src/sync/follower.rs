@@ -6,24 +6,27 @@ use super::{
     unreadable,
 };
 use crate::{
-    Result,
-    clock::{Timer, pause},
     compare,
-    key::{Content, Key},
-    limits::{BATCH_BYTES_MAX, BATCH_MAX, NAMED_KEYS_MAX, PAGE_KEYS, POLL, PROGRESS, READY_LAG_MAX},
+    limits::{NAMED_KEYS_MAX, POLL, READY_LAG_MAX},
     marker::{self, Claim, Position},
-    output::{Tally, log, size},
     replay::{Batch, Replay},
-    server::Server,
-    source::own_slots,
     spool::Spool,
-    target::Target,
-    wire::{self, Reply, Request},
 };
 use std::{
     io::{BufReader, Read},
     sync::atomic::{AtomicU64, Ordering},
     time::Duration,
+};
+use strata_client::{
+    Result,
+    clock::{Timer, pause},
+    key::{Content, Key},
+    limits::{BATCH_BYTES_MAX, BATCH_MAX, PAGE_KEYS, PROGRESS},
+    output::{Tally, log, size},
+    server::Server,
+    source::own_slots,
+    target::Target,
+    wire::{self, Reply, Request},
 };
 use strata_rdb::{Item, Reader};
 

@@ -8,17 +8,16 @@
 //!
 //! The first two are written in the same command as the offset. The target has every write up to there, and perhaps some later ones.
 
-use crate::{
+use crate::{limits::SAVED_BYTES_MAX, marker};
+use bytes::{Bytes, BytesMut};
+use std::collections::{BTreeMap, BTreeSet};
+use strata_client::{
     Result,
     key::Key,
-    limits::SAVED_BYTES_MAX,
-    marker,
     server::{Libraries, Server},
     source::own_slots,
     wire::{self, Reply, Request},
 };
-use bytes::{Bytes, BytesMut};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Where an earlier run was with one primary.
 pub struct Saved {

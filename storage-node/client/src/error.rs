@@ -16,7 +16,7 @@ pub enum Error {
 
 impl Error {
     /// The same failure, after the target was written to.
-    pub(crate) fn incomplete(self) -> Error {
+    pub fn incomplete(self) -> Error {
         match self {
             Error::Failed(message) => Error::Incomplete(message),
             Error::Incomplete(_) | Error::Replaced(_) => self,

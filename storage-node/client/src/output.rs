@@ -3,24 +3,25 @@
 use crate::{key::Key, limits::EXAMPLES_MAX};
 use std::{collections::BTreeMap, fmt::Display, io::Write};
 
-/// Writes a line of progress, or an error.
+/// Writes a line of progress, or an error, behind the name of the program.
 pub fn log(line: impl Display) {
-    let _ = writeln!(std::io::stderr(), "strata-follow: {line}");
+    let path = std::path::PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    let _ = writeln!(std::io::stderr(), "{}: {line}", path.file_name().unwrap_or_default().display());
 }
 
 /// Writes a line of the result.
-pub(crate) fn say(line: impl Display) {
+pub fn say(line: impl Display) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-pub(crate) fn size(bytes: u64) -> String {
+pub fn size(bytes: u64) -> String {
     let (shift, unit) = [(30, "GiB"), (20, "MiB")].into_iter().find(|(shift, _)| bytes >> shift > 0).unwrap_or((10, "KiB"));
     format!("{:.1} {unit}", bytes as f64 / f64::from(1 << shift))
 }
 
 /// Keys counted by reason, with the names of the first ones.
 #[derive(Default)]
-pub(crate) struct Tally(BTreeMap<String, (usize, Vec<String>)>);
+pub struct Tally(BTreeMap<String, (usize, Vec<String>)>);
 
 impl Tally {
     pub fn add(&mut self, reason: &str, key: &Key) {

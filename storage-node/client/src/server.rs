@@ -5,9 +5,8 @@ use crate::{
     clock::{Timer, pause},
     connection::{Connection, explain},
     endpoint::Endpoint,
-    key::{Content, Key},
+    key::{Content, Key, MARKER},
     limits::{PAGE_KEYS, PAGE_STRING_BYTES_MAX, RECOPIED_BYTES_MAX, RETRY},
-    marker,
     rescan::Rescan,
     wire::{Reply, Request},
 };
@@ -208,7 +207,7 @@ impl Server {
                 let page = self.ask(Request::new("SCAN").on(database).bytes(&cursor).words("COUNT").text(PAGE_KEYS))?;
                 let [Reply::Bytes(next), Reply::Array(names)] = page.items() else { return self.understood("SCAN", None) };
                 let keys = names.iter().filter_map(Reply::bytes).map(|name| Key { database, name });
-                let keys: Vec<Key> = keys.filter(|key| *key != marker::KEY).collect();
+                let keys: Vec<Key> = keys.filter(|key| *key != MARKER).collect();
                 let keys = if self.is_kvrocks() { rescan.unvisited(keys) } else { keys };
                 keys.chunks(PAGE_KEYS).try_for_each(|keys| visit(self, keys))?;
                 if next == "0" {

@@ -9,7 +9,7 @@ use std::{
 
 /// A command, and the database that it is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Request {
+pub struct Request {
     pub database: u64,
     pub arguments: Vec<Bytes>,
 }
@@ -68,45 +68,45 @@ pub enum Reply {
 
 impl Reply {
     /// The items of an array; none of anything else.
-    pub(crate) fn items(&self) -> &[Reply] {
+    pub fn items(&self) -> &[Reply] {
         if let Reply::Array(items) = self { items } else { &[] }
     }
 
     /// The value of a name in an array of names and values.
-    pub(crate) fn field(&self, name: &str) -> Option<&Reply> {
+    pub fn field(&self, name: &str) -> Option<&Reply> {
         self.items().as_chunks().0.iter().find(|[known, _]| known.text() == name).map(|[_, value]| value)
     }
 
-    pub(crate) fn bytes(&self) -> Option<Bytes> {
+    pub fn bytes(&self) -> Option<Bytes> {
         if let Reply::Bytes(bytes) = self { Some(bytes.clone()) } else { None }
     }
 
     /// A string as text; empty for anything else.
-    pub(crate) fn text(&self) -> Cow<'_, str> {
+    pub fn text(&self) -> Cow<'_, str> {
         if let Reply::Bytes(bytes) = self { String::from_utf8_lossy(bytes) } else { Cow::Borrowed("") }
     }
 
     /// An integer that is not negative, or a string with one.
-    pub(crate) fn number(&self) -> Option<u64> {
+    pub fn number(&self) -> Option<u64> {
         if let Reply::Integer(number) = self { u64::try_from(*number).ok() } else { self.text().parse().ok() }
     }
 
-    pub(crate) fn error(&self) -> Option<&str> {
+    pub fn error(&self) -> Option<&str> {
         if let Reply::Error(error) = self { Some(error) } else { None }
     }
 
     /// The first word of an error.
-    pub(crate) fn code(&self) -> Option<&str> {
+    pub fn code(&self) -> Option<&str> {
         self.error()?.split(' ').next()
     }
 
     /// Whether the command may or may not have been applied.
-    pub(crate) fn is_unknown(&self) -> bool {
+    pub fn is_unknown(&self) -> bool {
         self.code() == Some("UNKNOWN")
     }
 
     /// Whether it is an error that is about the state of the server, and not about the command.
-    pub(crate) fn is_temporary(&self) -> bool {
+    pub fn is_temporary(&self) -> bool {
         const CODES: &[&str] = &["UNKNOWN", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "BUSY", "OOM", "MISCONF"];
         // A table that was dropped has lost what was copied before, which a retry would hide.
         let was_put_off = |error: &str| error.contains("the command was not executed") && !error.contains("the table was dropped");
@@ -144,7 +144,7 @@ fn nested(input: &mut impl BufRead, depth_left: usize) -> io::Result<Reply> {
 }
 
 /// Reads a line, and drops its end.
-pub(crate) fn line(input: &mut impl BufRead) -> io::Result<String> {
+pub fn line(input: &mut impl BufRead) -> io::Result<String> {
     let mut line = Vec::new();
     input.take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
     match line.last() {
@@ -154,7 +154,7 @@ pub(crate) fn line(input: &mut impl BufRead) -> io::Result<String> {
     }
 }
 
-pub(crate) fn closed() -> io::Error {
+pub fn closed() -> io::Error {
     io::Error::other("the connection was closed")
 }
 

@@ -5,6 +5,9 @@ use bytes::Bytes;
 use std::fmt;
 use strata_kv::format::{rdb::Value, record::DATABASES};
 
+/// The hash by which `strata-follow` marks an incomplete copy. No scan returns it.
+pub static MARKER: Key = Key { database: 0, name: Bytes::from_static(b"strata-follow:incomplete") };
+
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
     pub database: u64,
