@@ -79,10 +79,12 @@ pub(crate) async fn measure(wish: &Wish, lab: &Lab) -> Result<(), Failure> {
     install::install().await?;
     let kube = Kube::connect().await?;
     let of_one_shard = |_: &Routes| (0..KEYS).filter(|key| SlotRange::split_evenly(SHARDS)[1].contains(slot_of(&key_name(*key)))).collect();
+    // A node may lead a single shard, which no move would relieve.
+    let of_one_node = |all: &Routes| all.nodes().map(|(_, keys)| keys).max_by_key(|keys| keys.len()).unwrap_or_default().to_vec();
     let (busy_shard, hot_key, hot_node) = tokio::try_join!(
         Skewed::create(&kube, "busy-shard", BY_LOAD, of_one_shard),
         Skewed::create(&kube, "hot-key", BY_LOAD, |_| vec![0]),
-        Skewed::create(&kube, "hot-node", ("  balance:\n", "    load: true\n"), |all| all.node(0).1.to_vec()),
+        Skewed::create(&kube, "hot-node", ("  balance:\n", "    load: true\n"), of_one_node),
     )?;
     splits(&busy_shard, &hot_key).await?;
     moves(wish, &hot_node).await
