@@ -73,7 +73,8 @@ impl Connection {
     }
 
     /// Sends all requests, and adds their replies to `replies` until the connection fails. A refused SELECT is [`ErrorKind::Unsupported`].
-    pub fn pipeline(&mut self, requests: &[Request], replies: &mut Vec<Reply>) -> io::Result<()> {
+    /// Strings beyond `budget` bytes in all are [skipped](Reply::Skipped).
+    pub fn pipeline(&mut self, requests: &[Request], replies: &mut Vec<Reply>, mut budget: u64) -> io::Result<()> {
         let (mut bytes, mut selects) = (BytesMut::new(), Vec::new());
         for request in requests {
             let select = (request.database != self.database).then_some(request.database);
@@ -91,7 +92,7 @@ impl Connection {
             {
                 return Err(io::Error::new(ErrorKind::Unsupported, format!("SELECT {database} ({error})")));
             }
-            wire::decode(input).map(|reply| replies.push(reply))
+            wire::decode_within(input, &mut budget).map(|reply| replies.push(reply))
         };
         if bytes.len() <= UNBLOCKED_BYTES_MAX {
             output.write_all(&bytes)?;

@@ -32,6 +32,12 @@ pub struct SourceArguments {
 pub struct BothArguments {
     #[command(flatten)]
     source: SourceArguments,
+    #[command(flatten)]
+    target: TargetArguments,
+}
+
+#[derive(Args)]
+pub struct TargetArguments {
     /// The target, as `redis://[USER@]HOST[:PORT]`, or `rediss://…` for TLS: the port of Strata for plain clients, or a single Redis.
     #[arg(long, value_name = "URL")]
     to: String,
@@ -55,7 +61,13 @@ impl BothArguments {
     }
 
     pub fn target(&self) -> Result<Endpoint> {
-        Endpoint::new(&TARGET, &self.to, self.to_password_file.as_deref(), self.to_tls_dir.as_deref(), self.source.patience_seconds)
+        self.target.target(self.source.patience_seconds)
+    }
+}
+
+impl TargetArguments {
+    pub fn target(&self, patience_seconds: u64) -> Result<Endpoint> {
+        Endpoint::new(&TARGET, &self.to, self.to_password_file.as_deref(), self.to_tls_dir.as_deref(), patience_seconds)
     }
 }
 

@@ -25,15 +25,18 @@ pub mod endpoint;
 mod error;
 pub mod key;
 pub mod limits;
+pub mod merge;
 pub mod output;
 pub mod plain;
 mod rescan;
 pub mod restore;
+pub mod scan;
 pub mod server;
 pub mod source;
 pub mod stream;
 pub mod target;
 mod tls;
+pub mod values;
 pub mod wire;
 
 pub use error::{Error, Result};

@@ -65,5 +65,32 @@ pub const RETRY: Duration = Duration::from_millis(200);
 /// The time between two lines about progress.
 pub const PROGRESS: Duration = Duration::from_secs(5);
 
+/// Number of keys that one SCAN of a Strata visits.
+pub const SCANNED_KEYS: usize = 2_048;
+
+/// Maximum size of the replies to one pipeline of DUMPs in a merge or an export, in bytes. A larger value is read in pieces.
+pub const DUMPED_BYTES_MAX: u64 = 8 << 20;
+
+/// Maximum number of keys in one MSET or UNLINK of a merge. Other clients of the shard wait for it.
+pub const GROUP_KEYS_MAX: usize = 128;
+
+/// Maximum size of a string that shares an MSET with others, in bytes.
+pub const GROUPED_BYTES_MAX: usize = 4 << 10;
+
+/// A merge with a rate sends so many pipelines a second, at least.
+pub const BATCHES_PER_SECOND_MIN: u64 = 200;
+
+/// Maximum time between two WAITARCHIVED of a merge that writes.
+pub const UNCONFIRMED_MAX: Duration = Duration::from_secs(10);
+
+/// Maximum size of the writes that a merge keeps until the archive has them, in bytes.
+pub const UNCONFIRMED_BYTES_MAX: u64 = 256 << 20;
+
+/// How long one WAITARCHIVED may wait, in milliseconds.
+pub const WAIT_ARCHIVED_MILLIS: u64 = 5_000;
+
+/// How long the temporary key of a large value outlives its last piece, in milliseconds.
+pub const TEMPORARY_MILLIS: u64 = 3_600_000;
+
 const _: () =
     assert!(8 * PIECE_BYTES <= strata_kv::limits::EFFECT_BYTES_MAX, "a piece fits into one command, with all rows of its elements");

@@ -16,17 +16,22 @@ pub fn requests(key: &Key, content: &Content, is_for_strata: bool) -> Vec<Reques
     let Content::Present(value, expire_ms) = content else {
         return key.is_addressable().then(|| key.request("DEL")).into_iter().collect();
     };
-    if matches!(value, Value::String(string) if string.len() > WHOLE_STRING_BYTES_MAX) {
-        return fill(key, value, *expire_ms, (true, true));
+    match at_once(key, value, *expire_ms, is_for_strata) {
+        Some(restore) => vec![restore.words("REPLACE")],
+        None => fill(key, value, *expire_ms, (true, true)),
+    }
+}
+
+/// The RESTORE of a value that one command can carry, without `REPLACE`.
+pub fn at_once(key: &Key, value: &Value, expire_ms: Option<u64>, is_for_strata: bool) -> Option<Request> {
+    // Redis and Valkey have different payloads for fields that expire, and the same commands.
+    let has_expiring_fields = matches!(value, Value::Hash(fields) if fields.iter().any(|field| field.expire_ms.is_some()));
+    if matches!(value, Value::String(string) if string.len() > WHOLE_STRING_BYTES_MAX) || (has_expiring_fields && !is_for_strata) {
+        return None;
     }
     let payload = rdb::dump(value);
     let is_large = elements(value) > 0 && payload.len() + weight(value) > PIECE_BYTES;
-    // Redis and Valkey have different payloads for fields that expire, and the same commands.
-    let has_expiring_fields = matches!(value, Value::Hash(fields) if fields.iter().any(|field| field.expire_ms.is_some()));
-    if is_large || (has_expiring_fields && !is_for_strata) {
-        return fill(key, value, *expire_ms, (true, true));
-    }
-    vec![key.request("RESTORE").text(expire_ms.unwrap_or(0)).all([payload.into()]).words("REPLACE ABSTTL")]
+    (!is_large).then(|| key.request("RESTORE").text(expire_ms.unwrap_or(0)).all([payload.into()]).words("ABSTTL"))
 }
 
 /// Writes a value, or a part of a collection, by ordinary commands. A key's parts may be repeated only from its first one.

@@ -6,7 +6,8 @@ use crate::{
     connection::{Connection, explain},
     endpoint::Endpoint,
     key::{Content, Key, MARKER},
-    limits::{PAGE_KEYS, PAGE_STRING_BYTES_MAX, RECOPIED_BYTES_MAX, RETRY},
+    limits::{PAGE_KEYS, PAGE_STRING_BYTES_MAX, PROGRESS, RECOPIED_BYTES_MAX, RETRY},
+    output::log,
     rescan::Rescan,
     wire::{Reply, Request},
 };
@@ -14,6 +15,7 @@ use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, ErrorKind},
+    time::Duration,
 };
 use strata_kv::format::record::DATABASES;
 
@@ -27,6 +29,8 @@ pub struct Server {
     pub endpoint: Endpoint,
     /// Whether it has PEXPIRETIME. Otherwise expire times are computed from PTTL and TIME, and are not exact.
     pub has_expire_time: bool,
+    /// How often its connection has broken.
+    pub breaks: u64,
     /// `INFO server` of the first connection.
     facts: Info,
     /// The answers of [`Server::has_command`].
@@ -38,14 +42,24 @@ impl Server {
     /// Connects without retries: at the start, a failure is most likely a wrong address.
     pub fn connect(endpoint: Endpoint) -> Result<Server> {
         let connection = Connection::open(&endpoint).map_err(|error| explain(&endpoint, &error))?;
-        let mut server =
-            Server { endpoint, has_expire_time: false, facts: Info::new(), commands: BTreeMap::new(), connection: Some(connection) };
+        let (facts, commands) = Default::default();
+        let mut server = Server { endpoint, has_expire_time: false, breaks: 0, facts, commands, connection: Some(connection) };
         server.facts = server.info("server")?;
         let described = server.try_ask(Request::new("COMMAND INFO pexpiretime"))?;
         server.has_expire_time = matches!(described.items(), [Reply::Array(_)]);
-        // Reading must not make cold keys look used. Servers before Redis 7.2 refuse this, which does no other harm.
-        server.connection.take_if(|connection| connection.call(&Request::new("CLIENT NO-TOUCH ON")).is_err());
+        server.connection.take_if(|connection| leave_untouched(connection).is_err());
         Ok(server)
+    }
+
+    /// Waits for a server that is still starting, such as a scratch copy. [`Server::connect`] says what is wrong with one that does not come.
+    pub fn await_start(endpoint: &Endpoint, patience: Duration) {
+        let (timer, mut told) = (Timer::start(), Timer::start());
+        while timer.elapsed() < patience && Connection::open(endpoint).is_err_and(|error| error.kind() != ErrorKind::PermissionDenied) {
+            if told.every(PROGRESS) {
+                log(format!("waiting for {endpoint} to start"));
+            }
+            pause(RETRY);
+        }
     }
 
     /// A line of `INFO server`; empty if there is none.
@@ -55,6 +69,11 @@ impl Server {
 
     pub fn is_strata(&self) -> bool {
         self.facts.contains_key("strata_version")
+    }
+
+    /// Whether all keys of its table lie in slot 0. `None` for Redis, and for a Strata that is too old to say.
+    pub fn is_one_slot(&self) -> Option<bool> {
+        self.facts.get("strata_slots").map(|slots| slots == "One")
     }
 
     fn is_kvrocks(&self) -> bool {
@@ -83,6 +102,7 @@ impl Server {
         let (timer, endpoint) = (Timer::start(), &self.endpoint);
         let open = || -> io::Result<(Reply, Connection)> {
             let mut connection = Connection::open(endpoint)?;
+            leave_untouched(&mut connection)?;
             match connection.call(&Request::new("INFO server"))? {
                 Reply::Error(error) => Err(io::Error::other(error)),
                 facts => Ok((facts, connection)),
@@ -103,12 +123,19 @@ impl Server {
 
     /// Sends each request once. Those that a broken connection leaves unanswered get the error `UNKNOWN`.
     pub fn send(&mut self, requests: &[Request]) -> Result<Vec<Reply>> {
+        self.send_within(requests, u64::MAX)
+    }
+
+    fn send_within(&mut self, requests: &[Request], budget: u64) -> Result<Vec<Reply>> {
         let mut connection = self.connection.take().map_or_else(|| self.reconnect(), Ok)?;
         let mut replies = Vec::with_capacity(requests.len());
-        match connection.pipeline(requests, &mut replies) {
+        match connection.pipeline(requests, &mut replies, budget) {
             Ok(()) => self.connection = Some(connection),
             Err(error) if error.kind() == ErrorKind::Unsupported => return Err(explain(&self.endpoint, &error)),
-            Err(error) => replies.resize(requests.len(), Reply::Error(format!("UNKNOWN {error}"))),
+            Err(error) => {
+                self.breaks += 1;
+                replies.resize(requests.len(), Reply::Error(format!("UNKNOWN {error}")));
+            }
         }
         for (request, reply) in requests.iter().zip(&replies) {
             let remedy = match reply.code() {
@@ -125,9 +152,14 @@ impl Server {
 
     /// Sends requests that may be repeated, until none fails temporarily.
     pub fn ask_all(&mut self, requests: &[Request]) -> Result<Vec<Reply>> {
+        self.ask_all_within(requests, u64::MAX)
+    }
+
+    /// Likewise, but strings beyond `budget` bytes in all are [skipped](Reply::Skipped).
+    pub(crate) fn ask_all_within(&mut self, requests: &[Request], budget: u64) -> Result<Vec<Reply>> {
         let timer = Timer::start();
         loop {
-            let replies = self.send(requests)?;
+            let replies = self.send_within(requests, budget)?;
             let Some(failed) = replies.iter().find(|reply| reply.is_temporary()) else { return Ok(replies) };
             self.back_off(timer, failed)?;
         }
@@ -268,7 +300,7 @@ impl Server {
         keys.iter().zip(replies.chunks(each)).map(read).collect()
     }
 
-    fn reads_of(&self, key: &Key) -> Vec<Request> {
+    pub(crate) fn reads_of(&self, key: &Key) -> Vec<Request> {
         self.with_expiry(key.request("DUMP"), key)
     }
 
@@ -288,7 +320,7 @@ impl Server {
         Ok(expiry.number().map(|millis| since_ms.saturating_add(millis)))
     }
 
-    fn content_of(&self, key: &Key, replies: &[Reply]) -> Result<Content> {
+    pub(crate) fn content_of(&self, key: &Key, replies: &[Reply]) -> Result<Content> {
         Ok(match replies {
             [Reply::Null, ..] | [_, Reply::Integer(-2), ..] => Content::Absent,
             [Reply::Error(error), ..] if !error.contains("unknown command") => Content::Unsupported(format!("DUMP fails with {error}")),
@@ -307,6 +339,11 @@ impl Server {
         let all = listed.items().iter().map(|library| field(library, "library_name").zip(field(library, "library_code")));
         self.understood("FUNCTION LIST", all.collect())
     }
+}
+
+/// Reading must not make cold keys look used. Servers before Redis 7.2 refuse this, which does no other harm.
+fn leave_untouched(connection: &mut Connection) -> io::Result<Reply> {
+    connection.call(&Request::new("CLIENT NO-TOUCH ON"))
 }
 
 /// A key without a length, such as a collection, counts as empty.

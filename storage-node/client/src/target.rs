@@ -109,11 +109,11 @@ pub fn refusal(error: &str) -> Content {
 }
 
 /// The first requests, as many as the queue of one shard takes easily.
-fn window(requests: &[Request]) -> &[Request] {
+pub(crate) fn window(requests: &[Request]) -> &[Request] {
     let mut bytes = 0;
     let fitting = requests.iter().take(BATCH_MAX).take_while(|request| {
         let has_room = bytes < BATCH_BYTES_MAX;
-        bytes += request.arguments.iter().map(|argument| (argument.len() + crate::limits::ELEMENT_BYTES) as u64).sum::<u64>();
+        bytes += request.size();
         has_room
     });
     &requests[..fitting.count()]

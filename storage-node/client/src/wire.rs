@@ -1,11 +1,14 @@
 //! RESP2 from a client's side. The replication stream is read as replies are: its commands may exceed what a node takes as a request.
 
-use crate::limits::{DEPTH_MAX, LINE_BYTES_MAX};
+use crate::limits::{DEPTH_MAX, ELEMENT_BYTES, LINE_BYTES_MAX};
 use bytes::Bytes;
 use std::{
     borrow::Cow,
     io::{self, BufRead, Read},
 };
+
+/// Maximum number of bytes that are allocated for a string before they arrive.
+const TRUSTED_BYTES_MAX: u64 = 1 << 10;
 
 /// A command, and the database that it is for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +48,11 @@ impl Request {
         self.arguments.first().map(|name| String::from_utf8_lossy(name).to_ascii_uppercase()).unwrap_or_default()
     }
 
+    /// About how much memory it takes, and how much the target writes for it, in bytes.
+    pub fn size(&self) -> u64 {
+        self.arguments.iter().map(|argument| (argument.len() + ELEMENT_BYTES) as u64).sum()
+    }
+
     pub fn encode(&self, out: &mut bytes::BytesMut) {
         let arguments = self.arguments.iter().cloned().map(strata_kv::Reply::Bulk).collect();
         strata_kv::Reply::Array(arguments).encode(strata_kv::Protocol::default(), out);
@@ -64,6 +72,8 @@ pub enum Reply {
     Null,
     /// An array.
     Array(Vec<Reply>),
+    /// A string that was not kept, for lack of memory.
+    Skipped,
 }
 
 impl Reply {
@@ -122,8 +132,24 @@ pub fn decode(input: &mut impl BufRead) -> io::Result<Reply> {
     nested(input, DEPTH_MAX)
 }
 
-fn nested(input: &mut impl BufRead, depth_left: usize) -> io::Result<Reply> {
+/// Likewise, but a string that is longer than `budget` bytes is passed over, and becomes [`Reply::Skipped`]. Others are taken from the budget.
+pub fn decode_within(input: &mut impl BufRead, budget: &mut u64) -> io::Result<Reply> {
     let line = line(input)?;
+    if let Some(length) = line.strip_prefix('$').and_then(|length| length.parse::<u64>().ok()) {
+        let Some(left) = budget.checked_sub(length) else {
+            let rest = length.saturating_add(2);
+            return if io::copy(&mut input.take(rest), &mut io::sink())? == rest { Ok(Reply::Skipped) } else { Err(closed()) };
+        };
+        *budget = left;
+    }
+    after_line(&line, input, DEPTH_MAX)
+}
+
+fn nested(input: &mut impl BufRead, depth_left: usize) -> io::Result<Reply> {
+    after_line(&line(input)?, input, depth_left)
+}
+
+fn after_line(line: &str, input: &mut impl BufRead, depth_left: usize) -> io::Result<Reply> {
     let (kind, rest) = line.split_at_checked(1).ok_or_else(not_resp)?;
     Ok(match (kind, rest.parse::<i64>()) {
         ("+", _) => Reply::Bytes(rest.to_owned().into()),
@@ -131,7 +157,7 @@ fn nested(input: &mut impl BufRead, depth_left: usize) -> io::Result<Reply> {
         (":", Ok(number)) => Reply::Integer(number),
         ("$" | "*", Ok(-1)) => Reply::Null,
         ("$", Ok(length @ 0..)) => {
-            let (mut bytes, mut end) = (Vec::new(), [0; 2]);
+            let (mut bytes, mut end) = (Vec::with_capacity(length.unsigned_abs().min(TRUSTED_BYTES_MAX) as usize), [0; 2]);
             input.take(length.unsigned_abs()).read_to_end(&mut bytes)?;
             input.read_exact(&mut end)?;
             (end == *b"\r\n").then(|| Reply::Bytes(bytes.into())).ok_or_else(not_resp)?
@@ -165,6 +191,13 @@ fn not_resp() -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_strings_beyond_the_budget_are_skipped() {
+        let (mut input, mut budget) = (&b"$3\r\nabc\r\n$3\r\ndef\r\n$2\r\ngh\r\n:7\r\n$9\r\ncut"[..], 5);
+        let replies = Vec::from_iter(std::iter::from_fn(|| decode_within(&mut input, &mut budget).ok()));
+        assert_eq!(replies, [Reply::Bytes("abc".into()), Reply::Skipped, Reply::Bytes("gh".into()), Reply::Integer(7)]);
+    }
 
     #[test]
     fn a_missing_zone_is_temporary_and_a_fenced_redis_is_not() {

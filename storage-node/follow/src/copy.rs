@@ -1,6 +1,9 @@
 //! `strata-follow copy`: one pass over all keys. It needs no replication, and misses what is written meanwhile.
 //!
 //! Keys are read by DUMP, which is fastest. They are read by [plain commands](strata_client::plain) where DUMP is missing, fails, or is known to change values.
+//! With `--merge`, the target may have keys and clients: see [`merge`].
+
+mod merge;
 
 use crate::marker::{self, Claim};
 use clap::Args;
@@ -30,6 +33,8 @@ pub struct Arguments {
     /// Read by commands such as GET and HSCAN, and never by DUMP. This is the default for Kvrocks, and for servers without DUMP.
     #[arg(long)]
     plain_reads: bool,
+    #[command(flatten)]
+    merge: merge::MergeArguments,
 }
 
 struct Copier {
@@ -42,6 +47,9 @@ struct Copier {
 
 /// Copies all keys and libraries.
 pub fn run(arguments: &Arguments) -> Result<()> {
+    if arguments.merge.is_wanted()? {
+        return merge::run(arguments);
+    }
     let mut source = Source::connect(&arguments.servers.source()?)?;
     let mut target = Target::connect(arguments.servers.target()?)?;
     let claim = Claim::take(&mut target.server)?;

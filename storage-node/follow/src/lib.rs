@@ -12,11 +12,11 @@
 //! | [`sync`] | copies as a replica does, and follows until the cut-over |
 //! | [`compare`] | compares every key of both sides |
 //! | [`cut_over`] | stops writes on the source, and ends `sync` once the target has all of them |
-//! | [`copy`] | copies by SCAN, with DUMP or plain reads, for sources without PSYNC and for the way back |
+//! | [`copy`] | copies by SCAN, with DUMP or plain reads, for sources without PSYNC and for the way back; with `--merge` into a live table |
 //! | [`mirror`] | keeps a standby in step with its primary, both of them Strata |
 //!
 //! - No command of the source is sent twice. Where its effect is not certain, its keys are copied again.
-//! - The target must be empty at the start, unless `sync` resumes an earlier run. The program never empties it to make room.
+//! - The target must be empty at the start, unless `sync` resumes an earlier run or `copy` merges. The program never empties it to make room.
 //! - What does not fit is counted and named, and blocks the cut-over unless it is accepted.
 //!
 //! Not done here, and why: a `sync` that is killed within its snapshot does not resume, since a source cannot send the same snapshot again. Decision 0035 has the alternatives.

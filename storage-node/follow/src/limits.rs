@@ -20,6 +20,9 @@ pub const SEGMENT_BYTES: u64 = 256 << 20;
 /// The time between two looks at the marker. It adds to the pause of a cut-over.
 pub const POLL: Duration = Duration::from_millis(20);
 
+/// How long `copy --merge` waits for its approval.
+pub const APPROVAL_MAX: Duration = Duration::from_secs(3_600);
+
 /// A target that is less than this behind is ready for the cut-over.
 pub const READY_LAG_MAX: Duration = Duration::from_secs(1);
 

@@ -20,6 +20,7 @@ enum Command {
     /// Makes the source refuse writes, waits until the target has all of them, and ends `sync`.
     CutOver(cut_over::Arguments),
     /// Copies a source that takes no writes into an empty target without replication: from Kvrocks, from an older Strata, or from Strata back to Redis.
+    /// With --merge, it brings a prefix or a table back from a scratch copy, into a table that serves clients.
     Copy(copy::Arguments),
     /// Keeps a standby table in step with its primary in another Strata cluster. The operator runs it for `spec.mirror`.
     Mirror(mirror::Arguments),

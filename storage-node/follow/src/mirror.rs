@@ -109,7 +109,7 @@ impl Cluster<'_> {
     fn call(&mut self, requests: &[Request]) -> Outcome<Vec<Reply>> {
         let (endpoint, mut connection) = self.connection.take().map_or_else(|| self.connect(), Ok)?;
         let mut replies = Vec::new();
-        connection.pipeline(requests, &mut replies).map_err(|error| self.broken(&endpoint, &error))?;
+        connection.pipeline(requests, &mut replies, u64::MAX).map_err(|error| self.broken(&endpoint, &error))?;
         let Some(refusal) = replies.iter().find(|reply| reply.code().is_some_and(|code| code != "MIRRORPOSITION")) else {
             self.connection = Some((endpoint, connection));
             return Ok(replies);
