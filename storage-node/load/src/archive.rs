@@ -1,48 +1,37 @@
 //! The archive as it lies in the bucket: whose path it is, the files of tablets, and the documents that make them count.
 //!
 //! ```text
-//! read OWNER ─► free, or of a build that ended early ─► write it ─► file/…, ckpt/<shard>/0 ─► is it still ours? ─► cluster/0
+//! read OWNER ─► free, or of a build that ended early ─► write it ─► file/… ─► ckpt/<shard>/0 ─► is it still ours? ─► cluster/0
 //!                 └─ anything else ─► refused
 //! ```
 //!
 //! Each build is an incarnation of its own. OWNER names the last one only, so an earlier build that goes on elsewhere makes nothing that counts.
 
-use crate::LoadError;
+use crate::{
+    LoadError,
+    store::{PAUSE, Store},
+};
 use bytes::Bytes;
-use std::{collections::VecDeque, fs::File, io, os::unix::fs::FileExt, path::Path, time::Duration};
+use std::{collections::VecDeque, fs::File, io, os::unix::fs::FileExt, path::Path};
 use strata_archive::{
-    Call, CallId, Place,
+    Call,
     format::{
-        documents::{ClusterDocument, Document, OwnedIncarnation, Owner},
+        documents::{CheckpointDocument, ClusterDocument, Document, OwnedIncarnation, Owner},
         layout::{Layout, Name},
     },
     restore::{Options, Plan, Target},
-    store::{ErrorClass, ObjectError, Request, Response},
+    store::{ObjectError, Request, Response},
     write::checkpoint::{Checkpoint, CheckpointEffect, CheckpointEvent, CheckpointRequest},
 };
-use strata_base::IncarnationId;
-use strata_node::shell::{
-    runtime::clock::SystemClock,
-    s3::{inspect::BucketReader, object_stores::ObjectStores},
-};
+use strata_base::{IncarnationId, ShardId};
+use strata_node::shell::s3::inspect::BucketReader;
 use tokio::task::JoinSet;
-
-/// The pause before a request is repeated, and between looks at an upload.
-const PAUSE: Duration = Duration::from_millis(200);
 
 /// A path in a bucket.
 #[derive(Clone)]
 pub struct Archive {
-    /// Where to ask.
-    pub stores: ObjectStores,
-    /// The bucket.
-    pub place: Place,
-    /// The path within.
+    pub store: Store,
     pub layout: Layout,
-    /// For the pauses after a failure.
-    pub clock: SystemClock,
-    /// How long a failure that may pass by itself is put up with, in milliseconds.
-    pub patience_millis: u64,
 }
 
 /// What was found where a build wants to go.
@@ -54,24 +43,28 @@ pub enum Found {
 }
 
 impl Archive {
-    /// Takes the path for a build, and removes what one left that ended early.
-    pub async fn claim(&self, cluster: &str, incarnation: IncarnationId) -> Result<Found, LoadError> {
-        let path = self.layout.path();
-        let before = self.document::<Owner>(Name::Owner).await?;
-        if let Some(owner) = before.as_ref().filter(|owner| owner.kv_cluster_uid != Owner::BUILDER) {
-            let (cluster, uid) = (&owner.cluster, &owner.kv_cluster_uid);
+    /// The incarnation of the last build at the path, and its document if it was finished.
+    pub async fn last_build(&self) -> Result<Option<(IncarnationId, Option<ClusterDocument>)>, LoadError> {
+        let Some(owner) = self.document::<Owner>(Name::Owner).await? else { return Ok(None) };
+        if owner.kv_cluster_uid != Owner::BUILDER {
+            let (path, cluster, uid) = (self.layout.path(), &owner.cluster, &owner.kv_cluster_uid);
             return Err(LoadError::Refused(format!(
                 "{path} belongs to cluster {cluster} (KVCluster {uid}): choose another path with --path"
             )));
         }
-        if let Some(owner) = &before
-            && let Some(document) = self.document::<ClusterDocument>(Name::Cluster(owner.incarnation, 0)).await?
-        {
-            return Ok(Found::Finished(Box::new(document)));
-        }
+        Ok(Some((owner.incarnation, self.document(Name::Cluster(owner.incarnation, 0)).await?)))
+    }
+
+    /// Takes the path for a build, and removes what one left that ended early.
+    pub async fn claim(&self, cluster: &str, incarnation: IncarnationId) -> Result<Found, LoadError> {
+        let path = self.layout.path();
+        let before = match self.last_build().await? {
+            Some((_, Some(document))) => return Ok(Found::Finished(Box::new(document))),
+            unfinished => unfinished.map(|(incarnation, _)| incarnation),
+        };
         // Whoever deletes this archive one day deletes everything below its path.
         if before.is_none()
-            && let Response::Page { objects, .. } = self.ask(Request::List { prefix: self.layout.prefix(), after: None }).await?
+            && let Response::Page { objects, .. } = self.store.ask(Request::List { prefix: self.layout.prefix(), after: None }).await?
             && let Some(object) = objects.iter().find(|object| !object.key.ends_with('/'))
         {
             return Err(LoadError::Refused(format!("{path} is not empty (it has {}): choose another path with --path", object.key)));
@@ -83,44 +76,24 @@ impl Archive {
             incarnation,
             incarnations: vec![OwnedIncarnation { id: incarnation, parent: None, retired: false }],
         };
-        self.ask(Request::put(self.layout.key(Name::Owner), owner.encode())).await?;
+        self.store.ask(Request::put(self.layout.key(Name::Owner), owner.encode())).await?;
         self.require_path(incarnation).await?;
         if let Some(before) = before {
-            self.remove(before.incarnation).await?;
+            self.store.remove(&self.layout.incarnation_prefix(before)).await?;
         }
         Ok(Found::Free)
     }
 
     /// Fails where OWNER names another than this build.
-    async fn require_path(&self, incarnation: IncarnationId) -> Result<(), LoadError> {
+    pub async fn require_path(&self, incarnation: IncarnationId) -> Result<(), LoadError> {
         match self.document::<Owner>(Name::Owner).await? {
             Some(owner) if owner.incarnation == incarnation => Ok(()),
             _ => Err(LoadError::Refused(format!("another build took {} meanwhile: run one at a time", self.layout.path()))),
         }
     }
 
-    /// Removes all objects of an incarnation that never existed.
-    async fn remove(&self, incarnation: IncarnationId) -> Result<(), LoadError> {
-        let (prefix, mut after) = (self.layout.incarnation_prefix(incarnation), None);
-        loop {
-            let Response::Page { objects, more } = self.ask(Request::List { prefix: prefix.clone(), after }).await? else { return Ok(()) };
-            after = objects.last().map(|object| object.key.clone());
-            let mut removals = JoinSet::new();
-            for object in objects {
-                let archive = self.clone();
-                removals.spawn(async move { archive.ask(Request::Delete { key: object.key }).await });
-            }
-            while let Some(removed) = removals.join_next().await {
-                removed.map_err(io::Error::other)??;
-            }
-            if !more {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Uploads the files of a tablet from `folder`, and then the document that makes them count. How many bytes the files have.
-    pub async fn upload(&self, request: CheckpointRequest, folder: &Path) -> Result<u64, LoadError> {
+    /// Uploads the files of a tablet from `folder`, and returns the document that names them, for [`Archive::publish`].
+    pub async fn upload(&self, request: CheckpointRequest, folder: &Path) -> Result<Bytes, LoadError> {
         let mut machine = Checkpoint::new(request);
         let mut under_way: JoinSet<CheckpointEvent> = JoinSet::new();
         let mut events = VecDeque::from([CheckpointEvent::Tick]);
@@ -128,10 +101,10 @@ impl Archive {
         let mut fails_since = None;
         loop {
             while let Some(event) = events.pop_front() {
-                for effect in machine.step(self.clock.monotonic_ms(), event) {
+                for effect in machine.step(self.store.clock.monotonic_ms(), event) {
                     match effect {
                         CheckpointEffect::Call(Call { id, place, request }) => {
-                            let stores = self.stores.clone();
+                            let stores = self.store.stores.clone();
                             under_way.spawn(async move {
                                 CheckpointEvent::Answered { id, answered: stores.ask(Call { id, place, request }).await }
                             });
@@ -140,14 +113,13 @@ impl Archive {
                             let bytes = read_part(&folder.join(&name), offset, length).map_err(|error| error.to_string());
                             events.push_back(CheckpointEvent::FileRead { name, offset, bytes });
                         }
-                        // There is no shard that could disagree.
-                        CheckpointEffect::Propose { .. } => events.push_back(CheckpointEvent::Agreed),
-                        CheckpointEffect::Written(document) => return Ok(document.size()),
+                        CheckpointEffect::Propose { bytes, .. } => return Ok(bytes),
+                        CheckpointEffect::Written(_) => unreachable!("nobody has agreed to the document"),
                         CheckpointEffect::Failed(message) => return Err(LoadError::Broken(message)),
                     }
                 }
             }
-            self.put_up_with(machine.problem(), &mut fails_since)?;
+            self.store.put_up_with(machine.problem(), &mut fails_since)?;
             events.push_back(tokio::select! {
                 biased;
                 Some(answered) = under_way.join_next() => answered.map_err(io::Error::other)?,
@@ -156,46 +128,27 @@ impl Archive {
         }
     }
 
-    /// Writes the document with which the archive exists, and reads back what a restore would take from it.
-    pub async fn publish(&self, document: &ClusterDocument) -> Result<Plan, LoadError> {
+    /// Writes the documents of the checkpoints, and then the one with which the archive exists. Reads back what a restore would take from it.
+    pub async fn publish(&self, document: &ClusterDocument, checkpoints: Vec<(ShardId, Bytes)>) -> Result<Plan, LoadError> {
+        for (shard, bytes) in checkpoints {
+            let name = || Name::Checkpoint(document.incarnation, shard, 0);
+            self.store.ask(Request::put(self.layout.key(name()), bytes)).await?;
+            if self.document::<CheckpointDocument>(name()).await?.is_none() {
+                return Err(LoadError::Broken(format!("the store has lost {}: repeat the command", self.layout.key(name()))));
+            }
+        }
         self.require_path(document.incarnation).await?;
-        self.ask(Request::put(self.layout.key(Name::Cluster(document.incarnation, document.number)), document.encode())).await?;
-        let reader = BucketReader { stores: self.stores.clone(), clock: self.clock, patience_millis: self.patience_millis };
-        let (plan, _) = reader.plan(self.place.clone(), self.layout.clone(), Target::Latest, Options::default()).await?;
+        self.store.ask(Request::put(self.layout.key(Name::Cluster(document.incarnation, document.number)), document.encode())).await?;
+        let reader =
+            BucketReader { stores: self.store.stores.clone(), clock: self.store.clock, patience_millis: self.store.patience_millis };
+        let (plan, _) = reader.plan(self.store.place.clone(), self.layout.clone(), Target::Latest, Options::default()).await?;
         plan.map_err(|error| LoadError::Broken(format!("what was written cannot be restored: {error}")))
     }
 
     async fn document<D: Document>(&self, name: Name) -> Result<Option<D>, LoadError> {
         let key = self.layout.key(name);
-        match self.ask(Request::get(key.clone())).await {
-            Ok(Response::Bytes { bytes, .. }) => Ok(Some(D::decode(&bytes).map_err(|error| ObjectError::damaged(&key, error))?)),
-            Ok(_) => Err(ObjectError::new(ErrorClass::Internal, format!("{key}: not an answer to a read")).into()),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// Asks until there is an answer, or a failure that does not pass.
-    pub async fn ask(&self, request: Request) -> Result<Response, ObjectError> {
-        let mut pause = tokio::time::interval(PAUSE);
-        let mut fails_since = None;
-        loop {
-            pause.tick().await;
-            let call = Call { id: CallId(0), place: self.place.clone(), request: request.clone() };
-            match self.stores.ask(call).await {
-                Ok(response) => return Ok(response),
-                Err(error) => self.put_up_with(Some(&error), &mut fails_since)?,
-            }
-        }
-    }
-
-    fn put_up_with(&self, problem: Option<&ObjectError>, fails_since: &mut Option<u64>) -> Result<(), ObjectError> {
-        let now = self.clock.monotonic_ms();
-        *fails_since = problem.map(|_| fails_since.unwrap_or(now));
-        match (problem, fails_since) {
-            (Some(error), Some(since)) if !error.retryable || now - *since >= self.patience_millis => Err(error.clone()),
-            _ => Ok(()),
-        }
+        let decode = |bytes: Bytes| D::decode(&bytes).map_err(|error| ObjectError::damaged(&key, error));
+        Ok(self.store.get(&key).await?.map(decode).transpose()?)
     }
 }
 

@@ -1,24 +1,26 @@
-//! Inputs in a bucket: `s3://BUCKET/KEY` is an object, or a folder of them. They lie at the archive's endpoint, and are read with its credentials.
+//! Inputs in a bucket: `s3://BUCKET/KEY` is an object, or a folder of them. They lie at `--endpoint`, and are read with its credentials.
 //!
 //! An object is read in pieces, a few ahead. A piece that fails is asked for again, so a broken connection costs one piece and not the build.
 //! All pieces must have the same ETag. We compare it ourselves, since a store may ignore `If-Match`.
 
 use crate::{
     LoadError,
-    archive::Archive,
     columns::Partition,
     folder::{self, Entry, ICEBERG_LOG, IS_TABLE, TABLE_LOGS},
     part::{Location, Part},
+    store::Store,
 };
 use bytes::{Buf as _, Bytes};
+use serde::{Deserialize, Serialize};
 use std::{
     collections::VecDeque,
     fmt,
     io::{self, Read},
+    ops,
     sync::{Arc, OnceLock},
 };
 use strata_archive::store::{ErrorClass, Listed, ObjectError, Range, Request, Response};
-use tokio::{runtime::Handle, task::JoinSet};
+use tokio::task::JoinSet;
 
 /// Size of one read, in bytes.
 const PIECE_BYTES: u64 = 4 << 20;
@@ -45,11 +47,9 @@ pub fn address(name: &str) -> Result<Option<(&str, &str)>, LoadError> {
 /// A bucket with inputs.
 #[derive(Clone)]
 pub struct Bucket {
-    /// The archive, but for its bucket: only its way to ask is used.
-    client: Arc<Archive>,
+    client: Arc<Store>,
     /// What the keys of the archive begin with, if it is in this bucket.
     archive_prefix: Option<String>,
-    runtime: Handle,
 }
 
 /// An object with rows.
@@ -63,13 +63,20 @@ pub struct Object {
     read_tag: OnceLock<String>,
 }
 
+/// One version of an object.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub struct Version {
+    pub bucket: String,
+    pub key: String,
+    pub size: u64,
+    pub listed_tag: Option<String>,
+    pub read_tag: Option<String>,
+}
+
 impl Bucket {
-    /// The bucket of this name beside an archive.
-    pub fn new(archive: &Archive, name: &str, runtime: &Handle) -> Bucket {
-        let archive_prefix = (archive.place.bucket == name).then(|| archive.layout.prefix());
-        let mut client = archive.clone();
-        name.clone_into(&mut client.place.bucket);
-        Bucket { client: Arc::new(client), archive_prefix, runtime: runtime.clone() }
+    /// The bucket of this name at the server of `store`. `archive_prefix` is where an archive is built in the bucket of `store`.
+    pub fn new(store: &Store, name: &str, archive_prefix: Option<String>) -> Bucket {
+        Bucket { client: Arc::new(store.in_bucket(name)), archive_prefix: archive_prefix.filter(|_| store.place.bucket == name) }
     }
 
     /// The object of a key, or else those below it, by the rules for folders and in the same order.
@@ -108,11 +115,11 @@ impl Bucket {
 
     fn part(&self, Listed { key, size, tag }: Listed, partitions: Vec<Partition>) -> Part {
         let object = Object { bucket: self.clone(), key, size, listed_tag: tag, read_tag: OnceLock::new() };
-        Part { location: Location::Object(object), partitions }
+        Part::new(Location::Object(object), partitions)
     }
 
     fn size(&self, key: &str) -> Result<Option<u64>, ObjectError> {
-        match self.runtime.block_on(self.client.ask(Request::Head { key: key.to_owned() })) {
+        match self.client.wait(Request::Head { key: key.to_owned() }) {
             Ok(Response::Size { size }) => Ok(Some(size)),
             Err(error) if !error.is_not_found() => Err(error),
             _ => Ok(None),
@@ -120,10 +127,7 @@ impl Bucket {
     }
 
     fn page(&self, prefix: &str, after: Option<String>) -> Result<(Vec<Listed>, bool), ObjectError> {
-        match self.runtime.block_on(self.client.ask(Request::List { prefix: prefix.to_owned(), after }))? {
-            Response::Page { objects, more } => Ok((objects, more)),
-            _ => Err(ObjectError::new(ErrorClass::Internal, format!("{prefix}: not an answer to a list"))),
-        }
+        self.client.runtime.block_on(self.client.page(prefix, after))
     }
 
     fn list(&self, prefix: &str) -> Result<Vec<Listed>, ObjectError> {
@@ -184,7 +188,32 @@ fn partitions(path: &str) -> Result<Option<Vec<Partition>>, &'static str> {
 impl Object {
     /// Its bytes from the start.
     pub fn open(&self) -> impl Read + '_ {
-        Pieces { object: self, asked: 0, under_way: VecDeque::new(), piece: Bytes::new() }
+        self.open_range(0..self.size)
+    }
+
+    /// Some of its bytes.
+    pub fn open_range(&self, range: ops::Range<u64>) -> impl Read + '_ {
+        Pieces { object: self, asked: range.start, end: range.end.min(self.size), under_way: VecDeque::new(), piece: Bytes::new() }
+    }
+
+    /// The version that was listed, for other processes. Without an ETag from a list, it reads a byte to learn one.
+    pub fn version(&self) -> io::Result<Version> {
+        if self.listed_tag.is_none() {
+            io::copy(&mut self.open_range(0..1), &mut io::sink())?;
+        }
+        let (bucket, key, size) = (self.bucket.client.place.bucket.clone(), self.key.clone(), self.size);
+        Ok(Version { bucket, key, size, listed_tag: self.listed_tag.clone(), read_tag: self.read_tag.get().cloned() })
+    }
+
+    /// The object at the server of `store`. Reading it fails if it has another version by then.
+    pub fn of_version(store: &Store, Version { bucket, key, size, listed_tag, read_tag }: Version) -> Object {
+        Object {
+            bucket: Bucket::new(store, &bucket, None),
+            key,
+            size,
+            listed_tag,
+            read_tag: read_tag.map(OnceLock::from).unwrap_or_default(),
+        }
     }
 
     /// Whether a piece with this ETag is of the version that was listed, and that the other pieces are of.
@@ -210,6 +239,7 @@ struct Pieces<'a> {
     object: &'a Object,
     /// The offset of the first byte that was not asked for.
     asked: u64,
+    end: u64,
     /// One task each, in the order of their bytes. It returns the piece and its ETag.
     under_way: VecDeque<JoinSet<io::Result<(Bytes, String)>>>,
     /// What is left of the current piece.
@@ -219,8 +249,8 @@ struct Pieces<'a> {
 impl Pieces<'_> {
     fn ask_ahead(&mut self) {
         let Object { bucket, key, size: listed, .. } = self.object;
-        while self.asked < *listed && self.under_way.len() < PIECES_AHEAD_MAX {
-            let (client, listed, length) = (Arc::clone(&bucket.client), *listed, PIECE_BYTES.min(listed - self.asked));
+        while self.asked < self.end && self.under_way.len() < PIECES_AHEAD_MAX {
+            let (client, listed, length) = (Arc::clone(&bucket.client), *listed, PIECE_BYTES.min(self.end - self.asked));
             let request = Request::GetTagged { key: key.clone(), range: Range::From { offset: self.asked, length } };
             let fetch = async move {
                 match client.ask(request).await.map_err(io::Error::other)? {
@@ -229,7 +259,7 @@ impl Pieces<'_> {
                 }
             };
             let mut task = JoinSet::new();
-            task.spawn_on(fetch, &bucket.runtime);
+            task.spawn_on(fetch, &bucket.client.runtime);
             self.under_way.push_back(task);
             self.asked += length;
         }
@@ -241,7 +271,7 @@ impl Read for Pieces<'_> {
         if self.piece.is_empty() {
             self.ask_ahead();
             let Some(mut task) = self.under_way.pop_front() else { return Ok(0) };
-            let fetched = self.object.bucket.runtime.block_on(task.join_next()).expect("each set has one task");
+            let fetched = self.object.bucket.client.runtime.block_on(task.join_next()).expect("each set has one task");
             let (piece, tag) = fetched.map_err(io::Error::other)??;
             if !self.object.is_unchanged(&tag).map_err(io::Error::other)? {
                 return Err(io::Error::other(REPLACED));

@@ -8,12 +8,14 @@
 
 use bytes::Bytes;
 use clap::Args;
+use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// How pandas names the column of an index that has no name.
 const PANDAS_INDEX: &str = "__index_level_";
 
 /// Which columns mean what. The debug form is part of the digest by which a repeated build knows its archive.
-#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Args, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Columns {
     /// Column with the keys. Default: "key".
     #[arg(long)]
@@ -33,10 +35,27 @@ pub struct Columns {
     /// Column with the expire time: a timestamp, or seconds since 1970. Default: "expires_at", if it exists.
     #[arg(long)]
     expires_at_column: Option<String>,
+    /// Column that is true or 1 in the rows whose key is to be deleted. Their other columns are ignored.
+    #[arg(long)]
+    pub(crate) delete_column: Option<String>,
+}
+
+/// Without `--delete-column` it is that of releases which lack the flag, so that their archives are recognised.
+impl fmt::Debug for Columns {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Columns { key_column, key_prefix, value_column, field_columns, ttl_column, expires_at_column, delete_column } = self;
+        let mut out = out.debug_struct("Columns");
+        out.field("key_column", key_column).field("key_prefix", key_prefix).field("value_column", value_column);
+        out.field("field_columns", field_columns).field("ttl_column", ttl_column).field("expires_at_column", expires_at_column);
+        if let Some(name) = delete_column {
+            out.field("delete_column", name);
+        }
+        out.finish()
+    }
 }
 
 /// A column that has one value in a whole file, and is stored in the name of a folder: `country=NL`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Partition {
     /// The column's name.
     pub column: String,
@@ -52,6 +71,7 @@ pub(crate) enum Role {
     Field,
     Ttl,
     ExpiresAt,
+    Delete,
 }
 
 /// A column that is used. One column may have several roles.
@@ -128,11 +148,15 @@ impl Columns {
         self.key() == column || self.value_column.as_deref() == Some(column) || self.nullable().any(|(_, name)| name == column)
     }
 
-    /// The columns that flags name as fields and expire time, each with its flag.
+    /// The columns that flags name as fields, expire time and mark of a deletion, each with its flag.
     pub(crate) fn nullable(&self) -> impl Iterator<Item = (&'static str, &str)> {
         let fields = self.field_columns.iter().map(|name| ("--field-columns", name.as_str()));
-        let times = [("--ttl-column", &self.ttl_column), ("--expires-at-column", &self.expires_at_column)];
-        fields.chain(times.into_iter().filter_map(|(flag, name)| Some((flag, name.as_deref()?))))
+        let others = [
+            ("--ttl-column", &self.ttl_column),
+            ("--expires-at-column", &self.expires_at_column),
+            ("--delete-column", &self.delete_column),
+        ];
+        fields.chain(others.into_iter().filter_map(|(flag, name)| Some((flag, name.as_deref()?))))
     }
 
     /// All columns that are used.
@@ -140,13 +164,16 @@ impl Columns {
         self.with_values(names, self.key_and_expiry(names)?)
     }
 
-    /// The key, and then the expire time.
+    /// The key, and then the expire time and the mark of a deletion.
     pub(crate) fn key_and_expiry(&self, names: Names<'_>) -> Result<Vec<Used>, String> {
         let mut used = Vec::from_iter(names.require(Role::Key, "--key-column", self.key())?);
         match (&self.ttl_column, &self.expires_at_column) {
             (Some(name), _) => used.extend(names.require(Role::Ttl, "--ttl-column", name)?),
             (_, Some(name)) => used.extend(names.require(Role::ExpiresAt, "--expires-at-column", name)?),
             _ => used.extend(names.find(Role::Ttl, "ttl_seconds").into_iter().chain(names.find(Role::ExpiresAt, "expires_at"))),
+        }
+        if let Some(name) = &self.delete_column {
+            used.extend(names.require(Role::Delete, "--delete-column", name)?);
         }
         Ok(used)
     }
@@ -165,9 +192,13 @@ impl Columns {
         let others = names.others(&used);
         let value = names.find(Role::Value, "value").filter(|value| others.contains(&value.position));
         match (value, &others[..]) {
+            // A list of keys to delete.
+            (_, []) if used.iter().any(|used| used.role == Role::Delete) => {}
             (_, []) => return Err("there is no column with values: add one, or name it with --value-column".to_owned()),
             (Some(value), [_]) => used.push(value),
-            (Some(value), [one, other]) if names.matching != Matching::Exact && used.len() == 1 => {
+            (Some(value), [one, other])
+                if names.matching != Matching::Exact && used.iter().all(|used| matches!(used.role, Role::Key | Role::Delete)) =>
+            {
                 refuse_misnamed_expiry(names.all[if *one == value.position { *other } else { *one }])?;
                 used.extend(fields(names, &others));
             }

@@ -18,10 +18,11 @@ use crate::{
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use records::Records;
+use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, io::BufRead, str::FromStr};
 
 /// The flags for what a file does not say itself.
-#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[command(next_help_heading = "CSV")]
 pub struct CsvOptions {
     /// Character between fields, or "tab"; ", " drops the space after each comma. Default: the one of , ; | and tab that the header has.
@@ -42,7 +43,7 @@ pub struct CsvOptions {
 }
 
 /// What stands between two fields.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Separator {
     byte: u8,
     /// Whether one space follows it, which is not part of the next field.
@@ -62,7 +63,7 @@ impl FromStr for Separator {
 }
 
 /// How fields are quoted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 enum Quotes {
     /// As "", like RFC 4180 and spreadsheets.
     #[default]

@@ -1,9 +1,10 @@
 //! What a table may have wrong without being malformed. It is counted for the summary of a build.
 
+use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// Rows that are loaded as they are written, although the program that wrote them may have meant something else.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Doubts {
     /// Keys such as `7.0` and `1.23457E+15`.
     pub rounded_keys: u64,
@@ -11,6 +12,15 @@ pub struct Doubts {
     pub escaped_rows: u64,
     /// Keys that expire in decades, as if their time to live had been in milliseconds.
     pub lasting_keys: u64,
+}
+
+impl Doubts {
+    /// Adds those of other files.
+    pub fn add(&mut self, other: Doubts) {
+        self.rounded_keys += other.rounded_keys;
+        self.escaped_rows += other.escaped_rows;
+        self.lasting_keys += other.lasting_keys;
+    }
 }
 
 /// The lines of a summary.

@@ -2,6 +2,7 @@
 
 use crate::peek::{head, peek};
 use encoding_rs::{Decoder, DecoderResult, UTF_8};
+use serde::{Deserialize, Serialize};
 use std::{
     io::{self, BufRead, Read},
     ops::Range,
@@ -19,7 +20,8 @@ const HEAD_BYTES: usize = 64;
 const TEXT_BYTES: usize = 8 << 10;
 
 /// The encoding of files that have no byte-order mark.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub enum Encoding {
     /// None: values are any bytes.
     Bytes,
@@ -33,6 +35,20 @@ impl FromStr for Encoding {
     fn from_str(name: &str) -> Result<Encoding, Self::Err> {
         let named = encoding_rs::Encoding::for_label_no_replacement(name.as_bytes()).map(Encoding::Named);
         named.or((name == "bytes").then_some(Encoding::Bytes)).ok_or("write a name such as windows-1252, shift_jis or utf-16le, or `bytes`")
+    }
+}
+
+impl From<Encoding> for String {
+    fn from(encoding: Encoding) -> String {
+        if let Encoding::Named(named) = encoding { named.name() } else { "bytes" }.to_owned()
+    }
+}
+
+impl TryFrom<String> for Encoding {
+    type Error = &'static str;
+
+    fn try_from(name: String) -> Result<Encoding, Self::Error> {
+        name.parse()
     }
 }
 

@@ -1,11 +1,12 @@
-//! What ends a build.
+//! What ends a subcommand.
 
 use crate::row::InputError;
 use std::io;
 use strata_archive::store::ObjectError;
 use strata_engine::EngineError;
+use strata_node::cli::bucket_arguments::NoBucket;
 
-/// Why there is no archive.
+/// Why a subcommand has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// A file of rows has a mistake.
@@ -27,12 +28,18 @@ pub enum LoadError {
     /// The path in the bucket cannot be used.
     #[error("{0}")]
     Refused(String),
+    /// The flags name no bucket.
+    #[error(transparent)]
+    NoBucket(#[from] NoBucket),
     /// The bucket cannot be used.
     #[error("cannot write to the bucket: {0}")]
     Store(#[from] ObjectError),
     /// The work folder cannot be used.
     #[error("cannot use the work folder (--work-dir): {0}")]
     Disk(#[from] io::Error),
+    /// A server cannot be used.
+    #[error(transparent)]
+    Server(#[from] strata_client::Error),
     /// A tablet cannot be written.
     #[error(transparent)]
     Engine(#[from] EngineError),

@@ -5,6 +5,7 @@
 use crate::{row::shown, table::Cell};
 use clap::ValueEnum;
 use jiff::{Span, SpanRelativeTo, civil, fmt::temporal::Pieces};
+use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 const MILLI_NANOS: i128 = 1_000_000;
@@ -39,7 +40,7 @@ const UNIT_WORDS: [(&str, &[&str]); 7] = [
 ];
 
 /// The unit of a number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 pub enum Unit {
     /// Seconds.
     #[value(name = "s")]

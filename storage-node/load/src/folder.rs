@@ -50,7 +50,7 @@ pub fn parts(path: &Path) -> Result<Vec<Part>, LoadError> {
 
 fn add(path: &Path, partitions: Vec<Partition>, parts: &mut Vec<Part>) -> Result<(), LoadError> {
     if !path.is_dir() {
-        parts.push(Part { location: Location::File(path.to_owned()), partitions });
+        parts.push(Part::new(Location::File(path.to_owned()), partitions));
         return Ok(());
     }
     refuse_table(path)?;

@@ -1,11 +1,17 @@
 //! Hands each file to the reader of its format, and notes what was read.
 
+mod options;
+
+pub use options::InputOptions;
+
 use crate::{
     LoadError,
+    bucket::{self, Bucket},
     csv::{self, CsvOptions},
     doubts::Doubts,
     encoding,
     expiry::USUAL_TTL_MILLIS_MAX,
+    folder,
     format::{self, Compression, Format, HEAD_BYTES},
     json, parquet,
     part::Part,
@@ -18,7 +24,7 @@ use sha2::{Digest as _, Sha256};
 use std::{
     collections::BTreeMap,
     fs::{self, File},
-    io::{self, BufRead, BufReader, Read, Write as _},
+    io::{self, BufRead, BufReader, Read, Seek as _, SeekFrom, Write as _},
     path::{Path, PathBuf},
 };
 
@@ -32,6 +38,18 @@ pub type Take<'a> = dyn FnMut(Row) -> Result<(), LoadError> + 'a;
 pub struct Input {
     pub name: String,
     pub parts: Vec<Part>,
+}
+
+impl Input {
+    /// Lists the files that a name stands for. `bucket_of` opens a bucket by its name.
+    pub fn list(path: &Path, bucket_of: impl Fn(&str) -> Result<Bucket, LoadError>) -> Result<Input, LoadError> {
+        let name = path.display().to_string();
+        let parts = match bucket::address(&name)? {
+            Some((bucket, key)) => bucket_of(bucket)?.parts(key)?,
+            None => folder::parts(path)?,
+        };
+        Ok(Input { name, parts })
+    }
 }
 
 /// How files are read, and what was seen in all of them.
@@ -58,15 +76,38 @@ impl Inputs<'_> {
     /// Hands all rows of an input to `take`, in their order.
     pub fn read(&mut self, input: &Input, take: &mut Take<'_>) -> Result<(), LoadError> {
         let mut seen = json::Seen::default();
-        for part in &input.parts {
-            let mut digest = std::mem::take(&mut self.digest);
-            let mut stored = Summed::open(part, &mut digest)?;
-            self.read_part(part, &mut stored, &mut seen, take)?;
-            io::copy(&mut stored, &mut io::sink()).map_err(|error| cannot_read(part, &error))?;
-            drop(stored);
-            self.digest = digest;
-        }
+        input.parts.iter().try_for_each(|part| self.read_one(part, &mut seen, take))?;
         seen.finish(&self.table.columns).map_err(|message| LoadError::File { file: input.name.clone(), message })
+    }
+
+    /// Likewise for one file. `seen` is that of its input, which the caller must finish.
+    pub fn read_one(&mut self, part: &Part, seen: &mut json::Seen, take: &mut Take<'_>) -> Result<(), LoadError> {
+        if let Some(groups) = &part.row_groups {
+            return self.with_doubts(Format::Parquet, take, |inputs, take| inputs.read_row_groups(part, groups, take));
+        }
+        let mut digest = std::mem::take(&mut self.digest);
+        let mut stored = Summed::open(part, &mut digest)?;
+        self.read_part(part, &mut stored, seen, take)?;
+        io::copy(&mut stored, &mut io::sink()).map_err(|error| cannot_read(part, &error))?;
+        drop(stored);
+        self.digest = digest;
+        Ok(())
+    }
+
+    /// Of an object, only the pages of these groups and the footer are fetched, into a sparse file.
+    fn read_row_groups(&self, part: &Part, groups: &parquet::RowGroups, take: &mut Take<'_>) -> Result<(), LoadError> {
+        let table = Table { options: self.table, partitions: &part.partitions, now_ms: self.now_ms };
+        if let Some(path) = part.regular_file() {
+            return read_parquet(part, path, table, take);
+        }
+        let mut file = File::create(&self.spool)?;
+        for range in [&groups.pages, &groups.footer] {
+            file.seek(SeekFrom::Start(range.start))?;
+            let input = part.open_range(range.clone()).map_err(|error| cannot_read(part, &error))?;
+            spool(part, BufReader::with_capacity(READ_BYTES, input), &file)?;
+        }
+        read_parquet(part, &self.spool, table, take)?;
+        Ok(fs::remove_file(&self.spool)?)
     }
 
     /// Reads an input for its digest alone.
@@ -80,9 +121,19 @@ impl Inputs<'_> {
         let (input, compression) = decompressed(stored).map_err(|error| cannot_read(part, &error))?;
         let input = peek(input, HEAD_BYTES).map_err(|error| cannot_read(part, &error))?;
         let format = format::format(head(&input)).map_err(|message| failed(part, message))?;
+        self.with_doubts(format, take, |inputs, take| inputs.read_rows(part, input, (format, compression), seen, take))
+    }
+
+    /// Counts the doubtful rows among those that `read` hands on.
+    fn with_doubts(
+        &mut self,
+        format: Format,
+        take: &mut Take<'_>,
+        read: impl FnOnce(&mut Self, &mut Take<'_>) -> Result<(), LoadError>,
+    ) -> Result<(), LoadError> {
         let may_lack_unit = !matches!(format, Format::Rdb) && self.table.time_unit.is_none();
         let (far_ms, mut lasting_keys) = (self.now_ms + USUAL_TTL_MILLIS_MAX as u64, 0);
-        self.read_rows(part, input, (format, compression), seen, &mut |row| {
+        read(self, &mut |row| {
             lasting_keys += u64::from(may_lack_unit && row.expire_ms > Some(far_ms));
             take(row)
         })?;
@@ -103,7 +154,7 @@ impl Inputs<'_> {
             Format::Parquet => match part.regular_file().filter(|_| compression.is_none()) {
                 Some(path) => read_parquet(part, path, table, take),
                 None => {
-                    spool(part, input, &self.spool)?;
+                    spool(part, input, &File::create(&self.spool)?)?;
                     read_parquet(part, &self.spool, table, take)?;
                     Ok(fs::remove_file(&self.spool)?)
                 }
@@ -136,8 +187,7 @@ impl Inputs<'_> {
         self.leave_out("lines above the header", title_lines);
         self.leave_out("rows that repeat the header", headers);
         self.leave_out("first columns without a name", has_index.into());
-        self.doubts.rounded_keys += rows.doubts().rounded_keys;
-        self.doubts.escaped_rows += rows.doubts().escaped_rows;
+        self.doubts.add(rows.doubts());
         Ok(())
     }
 
@@ -175,8 +225,7 @@ impl<R: Read> Read for Decompressing<R> {
 #[error(transparent)]
 struct Unreadable(io::Error);
 
-fn spool(part: &Part, mut input: impl BufRead, path: &Path) -> Result<(), LoadError> {
-    let mut file = File::create(path)?;
+fn spool(part: &Part, mut input: impl BufRead, mut file: &File) -> Result<(), LoadError> {
     loop {
         let bytes = input.fill_buf().map_err(|error| cannot_read(part, &error))?;
         let length = bytes.len();
@@ -190,7 +239,7 @@ fn spool(part: &Part, mut input: impl BufRead, path: &Path) -> Result<(), LoadEr
 
 fn read_parquet(part: &Part, path: &Path, table: Table<'_>, take: &mut Take<'_>) -> Result<(), LoadError> {
     let file = File::open(path).map_err(|error| cannot_read(part, &error))?;
-    let mut rows = parquet::Rows::open(file, table).map_err(|message| failed(part, message))?;
+    let mut rows = parquet::Rows::open_groups(file, table, part.row_groups.as_ref()).map_err(|message| failed(part, message))?;
     rows.try_for_each(|row| take(row.map_err(|message| failed(part, message))?))
 }
 
@@ -202,7 +251,7 @@ fn mistake(part: &Part, error: InputError) -> LoadError {
     LoadError::Input { file: part.to_string(), error }
 }
 
-fn failed(part: &Part, message: String) -> LoadError {
+pub fn failed(part: &Part, message: String) -> LoadError {
     LoadError::File { file: part.to_string(), message }
 }
 

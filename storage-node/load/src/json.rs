@@ -20,16 +20,17 @@ mod value;
 use crate::{
     columns::{Columns, Matching, Names, Role, Used},
     row::{InputError, Row},
-    table::{Cell, Table},
+    table::{Cell, Table, is_deleted},
 };
 use members::{Member, cell, members};
 use objects::Objects;
+use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, io::BufRead};
 
 const EXACTLY_ONE: &str = "give exactly one of \"value\", \"hash\" and \"sorted_set\", or one with \"_base64\"";
 
 /// What the rows of one input have shown so far. It stands in for a schema, and spans all files of a folder.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub struct Seen {
     has_rows: bool,
     /// Whether a row had `value`, `hash` or `sorted_set`, and no other column.
@@ -47,6 +48,16 @@ impl Seen {
             Some((flag, name)) => Err(format!("no row has the column {name:?}: correct {flag}")),
             None => Ok(()),
         }
+    }
+
+    /// Adds what later files of the input have shown.
+    pub fn add(&mut self, later: Seen) -> Result<(), String> {
+        self.has_rows |= later.has_rows;
+        self.named.extend(later.named);
+        if later.has_explicit_value {
+            self.add_shape(None)?;
+        }
+        later.field.map_or(Ok(()), |field| self.add_shape(Some(&field)))
     }
 
     fn add_names(&mut self, columns: &Columns, names: &[&str]) {
@@ -112,7 +123,9 @@ fn row(mut members: Vec<Member<'_>>, table: Table<'_>, seen: &mut Seen) -> Resul
 
     let mut all: Vec<&str> = members.iter().map(|(name, _)| &**name).collect();
     let mut partitions = table.partitions_beside(&all);
-    let has_only_value = all.contains(&"value") && all.iter().all(|name| ["key", "value", "ttl_seconds", "expires_at"].contains(name));
+    let is_no_field =
+        |name: &&str| ["key", "value", "ttl_seconds", "expires_at"].contains(name) || columns.delete_column.as_deref() == Some(name);
+    let has_only_value = all.contains(&"value") && all.iter().all(is_no_field);
     if whole.is_some() || has_only_value {
         partitions.retain(|(name, _)| columns.names(name));
     }
@@ -120,17 +133,20 @@ fn row(mut members: Vec<Member<'_>>, table: Table<'_>, seen: &mut Seen) -> Resul
     seen.add_names(columns, &all);
     let names = Names { all: &all, matching: Matching::Sparse };
     let mut used = columns.key_and_expiry(names)?;
-    if columns.chooses_values() {
-        used = columns.with_values(names, used)?;
-    } else {
-        used = with_default_values(columns, names, members.len(), used, whole.is_some(), seen)?;
-    }
-
     let cell_of = |column: &Used| match members.get(column.position).map(|(_, value)| cell(value)).transpose()? {
         Some(Cell::Text(text)) if is_key_binary && column.role == Role::Key => value::binary("in key_base64", &text).map(Cell::Text),
         Some(cell) => Ok(cell),
         None => Ok(partitions[column.position - members.len()].1.clone()),
     };
+    // A deletion has no value, and so no shape.
+    if is_deleted(&used, cell_of)? {
+        return table.row(&used, cell_of);
+    }
+    if columns.chooses_values() {
+        used = columns.with_values(names, used)?;
+    } else {
+        used = with_default_values(columns, names, members.len(), used, whole.is_some(), seen)?;
+    }
     let row = table.row(&used, cell_of)?;
     Ok(match whole {
         Some(member) => Row { value: value::whole(&member)?, ..row },

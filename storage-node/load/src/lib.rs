@@ -1,4 +1,12 @@
-//! Bulk load: turns files of rows into an archive that a new cluster is restored from.
+//! Bulk load and export.
+//!
+//! | subcommand | from | to |
+//! | --- | --- | --- |
+//! | [`build`] | files of rows | an archive that a new cluster or table is restored from; on one machine, or in [tasks](build::tasks) on many |
+//! | [`apply`] | the same files | a table that serves clients, by ordinary commands |
+//! | [`export`] | a table, usually that of a scratch copy | Parquet or RDB files |
+//!
+//! A build works like this, and `apply` shares its first steps:
 //!
 //! ```text
 //! files, objects ─► JSON, CSV, Parquet ─► cells ─► rows ─► sorted by shard and key, on disk ─► a tablet for each shard ─► the bucket
@@ -26,8 +34,10 @@
 //! assert_eq!((row.value, row.expire_ms), (Value::String("Ada".into()), Some(1_700_000_060_000)));
 //! ```
 //!
-//! Not done here, and why: no load into a cluster that runs, since its shards have histories of their own: that is what commands are for.
+//! Not done here, and why: no table files enter a live table, since its counts, caches, streams and standbys need every write to pass its log (decision 0084).
 
+#[cfg(feature = "disk")]
+pub mod apply;
 #[cfg(feature = "disk")]
 mod archive;
 #[cfg(feature = "disk")]
@@ -41,6 +51,8 @@ pub mod encoding;
 #[cfg(feature = "disk")]
 mod error;
 pub mod expiry;
+#[cfg(feature = "disk")]
+pub mod export;
 #[cfg(feature = "disk")]
 mod folder;
 #[cfg(feature = "disk")]
@@ -60,11 +72,17 @@ pub mod row;
 mod sample;
 #[cfg(feature = "disk")]
 mod sort;
+#[cfg(feature = "disk")]
+mod store;
 pub mod table;
 #[cfg(feature = "disk")]
 mod tablet;
 #[cfg(feature = "disk")]
+mod upload;
+#[cfg(feature = "disk")]
 mod work_folder;
+#[cfg(feature = "disk")]
+mod workers;
 
 #[cfg(feature = "disk")]
 pub use error::LoadError;

@@ -4,6 +4,7 @@
 
 mod cell;
 mod metadata;
+mod row_groups;
 
 use crate::{
     columns::{Matching, Names, Role, Used},
@@ -17,10 +18,12 @@ use parquet::{
     file::{
         metadata::FileMetaData,
         reader::{ChunkReader, FileReader as _, SerializedFileReader},
+        serialized_reader::ReadOptionsBuilder,
     },
     record::{Field, reader::RowIter},
     schema::types::{Type, TypePtr},
 };
+pub use row_groups::RowGroups;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// What Parquet files begin with.
@@ -50,7 +53,15 @@ pub struct Rows<'a> {
 impl<'a> Rows<'a> {
     /// Reads the schema.
     pub fn open(file: impl ChunkReader + 'static, table: Table<'a>) -> Result<Rows<'a>, String> {
-        let reader = guarded(|| SerializedFileReader::new(file))?;
+        Rows::open_groups(file, table, None)
+    }
+
+    /// Likewise for some row groups of a file, or for all.
+    pub fn open_groups(file: impl ChunkReader + 'static, table: Table<'a>, groups: Option<&RowGroups>) -> Result<Rows<'a>, String> {
+        let (wanted, number) = groups.map_or((0..usize::MAX, 0), |groups| (groups.indexes.clone(), groups.rows_before));
+        let options = ReadOptionsBuilder::new().with_predicate(Box::new(move |_, index| wanted.contains(&index))).build();
+        let (reader, file_rows) =
+            (guarded(|| SerializedFileReader::new_with_options(file, options))?, groups.map(|groups| groups.file_rows));
         let metadata = reader.metadata().file_metadata();
         let schema = metadata.schema_descr_ptr();
         let stored = schema.root_schema().get_fields();
@@ -60,8 +71,11 @@ impl<'a> Rows<'a> {
 
         let index = metadata::range_index(metadata).filter(|(name, _)| !all.contains(&name.as_str()) && table.options.columns.names(name));
         // A file that holds a part of a data frame has the range of the whole.
-        let (index, lost) =
-            if index.as_ref().is_some_and(|(_, range)| range.has_rows(metadata.num_rows())) { (index, None) } else { (None, index) };
+        let (index, lost) = if index.as_ref().is_some_and(|(_, range)| range.has_rows(file_rows.unwrap_or(metadata.num_rows()))) {
+            (index, None)
+        } else {
+            (None, index)
+        };
         all.extend(index.as_ref().map(|(name, _)| name.as_str()));
         let mut used = table.options.columns.used(Names { all: &all, matching: Matching::Exact }).map_err(|error| match &lost {
             Some((name, _)) => format!("{error}; the pandas index {name:?} is not in the file: call reset_index() before you write it"),
@@ -84,7 +98,7 @@ impl<'a> Rows<'a> {
             let projection = Type::group_type_builder(schema.name()).with_fields(read).build()?;
             RowIter::from_file_into(Box::new(reader)).project(Some(projection))
         })?;
-        Ok(Rows { records: records.with_batch_size(BATCH_ROWS), table, used, sources, number: 0 })
+        Ok(Rows { records: records.with_batch_size(BATCH_ROWS), table, used, sources, number })
     }
 
     fn read(&mut self) -> Result<Option<Row>, String> {

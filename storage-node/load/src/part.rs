@@ -1,10 +1,11 @@
 //! One file of rows, on a disk, in a pipe or in a bucket.
 
-use crate::{bucket::Object, columns::Partition};
+use crate::{bucket::Object, columns::Partition, parquet::RowGroups};
 use std::{
     fmt,
     fs::File,
-    io::{self, Read},
+    io::{self, Read, Seek as _, SeekFrom},
+    ops::Range,
     path::{Path, PathBuf},
 };
 
@@ -16,6 +17,8 @@ pub struct Part {
     pub location: Location,
     /// Of the folders between the one that was named and the file.
     pub partitions: Vec<Partition>,
+    /// The only rows that count, in a Parquet file that several tasks share.
+    pub row_groups: Option<RowGroups>,
 }
 
 /// Where a file is.
@@ -25,6 +28,22 @@ pub enum Location {
 }
 
 impl Part {
+    pub fn new(location: Location, partitions: Vec<Partition>) -> Part {
+        Part { location, partitions, row_groups: None }
+    }
+
+    /// Some of its bytes. It must be an object or a regular file.
+    pub fn open_range(&self, range: Range<u64>) -> io::Result<Box<dyn Read + '_>> {
+        match &self.location {
+            Location::Object(object) => Ok(Box::new(object.open_range(range))),
+            Location::File(path) => {
+                let mut file = File::open(path)?;
+                file.seek(SeekFrom::Start(range.start))?;
+                Ok(Box::new(file.take(range.end.saturating_sub(range.start))))
+            }
+        }
+    }
+
     /// Its bytes from the start.
     pub fn open(&self) -> io::Result<Box<dyn Read + '_>> {
         Ok(match &self.location {

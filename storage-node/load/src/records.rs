@@ -49,6 +49,7 @@ impl Records {
                 let expire_ms = row.expire_ms.unwrap_or(0).to_string().into();
                 evaluate(vec!["RESTORE".into(), row.key.clone(), expire_ms, payload.clone(), "ABSTTL".into()], &mut view)?;
             }
+            Value::Deleted => {}
             Value::Library(code) => evaluate(vec!["FUNCTION".into(), "LOAD".into(), code.clone()], &mut view)?,
             Value::String(value) => view.put_string(&row.key, value.clone(), row.expire_ms)?,
             Value::Hash(fields) => {

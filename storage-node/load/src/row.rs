@@ -3,6 +3,7 @@
 use bytes::{Buf, BufMut, Bytes};
 use std::fmt;
 use strata_base::FeatureLevel;
+use strata_kv::format::record::{self, Keyspace};
 use strata_kv::limits::{ELEMENT_BYTES_MAX, FIELD_BYTES_MAX, KEY_BYTES_MAX, LONG_STRING_BYTES_MAX, STRING_BYTES_MAX};
 pub(crate) use strata_rdb::shown;
 
@@ -32,6 +33,8 @@ pub enum Value {
     Dumped(Bytes),
     /// The code of a library of functions. The key of the row is its name.
     Library(Bytes),
+    /// Nothing: the key is to be deleted.
+    Deleted,
 }
 
 /// What is wrong in a file of rows, and where.
@@ -80,6 +83,7 @@ impl Row {
         at_most("the key", self.key.len(), KEY_BYTES_MAX)?;
         let (members, bytes) = match &self.value {
             Value::String(value) => return at_most("the value", value.len(), LONG_STRING_BYTES_MAX),
+            Value::Deleted => return Ok(()),
             Value::Dumped(bytes) | Value::Library(bytes) => (1, bytes.len()),
             Value::Hash(fields) => {
                 fields.iter().try_for_each(|(field, value)| {
@@ -107,7 +111,15 @@ impl Row {
         }
     }
 
-    /// All but the key, for a temporary file of this process.
+    /// Its key in a tablet, by which rows are sorted.
+    pub(crate) fn meta_key(&self, is_one_slot: bool) -> Bytes {
+        match self.value {
+            Value::Library(_) => record::library_key(&self.key),
+            _ => Keyspace { database: self.database, is_one_slot }.meta_key(&self.key),
+        }
+    }
+
+    /// All but the key, for a temporary file of this release.
     pub(crate) fn pack(&self, out: &mut Vec<u8>) {
         out.put_u8(self.database);
         out.put_u64(self.expire_ms.unwrap_or(NEVER));
@@ -124,6 +136,7 @@ impl Row {
                 out.put_u8(DUMPED);
                 out.put_slice(payload);
             }
+            Value::Deleted => out.put_u8(DELETED),
             Value::Library(code) => {
                 out.put_u8(LIBRARY);
                 out.put_slice(code);
@@ -157,6 +170,7 @@ impl Row {
             STRING => Value::String(packed),
             DUMPED => Value::Dumped(packed),
             LIBRARY => Value::Library(packed),
+            DELETED => Value::Deleted,
             HASH => {
                 let mut fields = Vec::new();
                 while packed.has_remaining() {
@@ -182,6 +196,7 @@ const HASH: u8 = 2;
 const SORTED_SET: u8 = 3;
 const DUMPED: u8 = 4;
 const LIBRARY: u8 = 5;
+const DELETED: u8 = 6;
 
 /// Nothing expires that late.
 const NEVER: u64 = u64::MAX;
@@ -199,6 +214,7 @@ mod tests {
         let values = [
             Value::String(Bytes::new()),
             Value::String("Ada".into()),
+            Value::Deleted,
             Value::Hash(vec![("name".into(), "Ada".into()), ("".into(), "".into())]),
             Value::SortedSet(vec![("a".into(), -0.5), ("b".into(), f64::INFINITY)]),
         ];

@@ -2,6 +2,7 @@
 
 use crate::row::{Row, Value, shown};
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use strata_base::rfc3339;
 use strata_kv::format::rdb::{self, Dumped};
 
@@ -15,6 +16,7 @@ const DECODED_BYTES_MAX: usize = 64 << 20;
 type Kind = (u16, bool);
 
 /// The first keys of a shard, and the first of each kind.
+#[derive(Serialize, Deserialize)]
 pub struct Samples {
     count: usize,
     now_ms: u64,
@@ -31,7 +33,7 @@ impl Samples {
     /// Looks at a row that was written.
     pub fn offer(&mut self, row: &Row) {
         let kind = match &row.value {
-            Value::Library(_) => return,
+            Value::Library(_) | Value::Deleted => return,
             Value::Dumped(payload) => payload.first().copied().unwrap_or_default().into(),
             Value::String(_) => 256,
             Value::Hash(_) => 257,
@@ -69,6 +71,7 @@ fn value(value: &Value) -> String {
     let field = |name: &Bytes, value: &Bytes| format!("{}: {}", shown(name), shown(value));
     match value {
         Value::String(text) | Value::Library(text) => format!("string {}", shown(text)),
+        Value::Deleted => "deleted".to_owned(),
         Value::Hash(fields) => collection("hash", fields.iter().map(|(name, value)| field(name, value))),
         Value::SortedSet(members) => collection("zset", members.iter().map(|(member, score)| format!("{}: {score}", shown(member)))),
         Value::Dumped(payload) => match Dumped::open(payload, DECODED_BYTES_MAX).and_then(|mut dumped| dumped.read().ok()) {

@@ -4,8 +4,12 @@
 //! push ─► buffer ─ full ─► sort by partition and key ─► run 0, 1, 2 … ─► merge of one partition ─► each key once, its last value
 //! ```
 //!
-//! A run is one file that knows where each partition begins, so partitions are read by several threads at once. Files are this process's own: they have no format to
+//! A run is one file that knows where each partition begins, so partitions are read by several threads at once. Files are this release's own: they have no format to
 //! keep, and go with their folder.
+
+mod rows;
+
+pub use rows::{RowSorter, row_of};
 
 use std::{
     cmp::Reverse,
@@ -118,10 +122,7 @@ impl Sorter {
             while bounds.len() <= place.partition.into() {
                 bounds.push(end);
             }
-            out.write_all(&place.key_bytes.to_le_bytes())?;
-            out.write_all(&place.value_bytes.to_le_bytes())?;
-            out.write_all(place.key(bytes))?;
-            out.write_all(place.value(bytes))?;
+            write_record(&mut out, place.key(bytes), place.value(bytes))?;
             end += 8 + u64::from(place.key_bytes) + u64::from(place.value_bytes);
         }
         out.flush()?;
@@ -132,6 +133,13 @@ impl Sorter {
         self.places.clear();
         Ok(())
     }
+}
+
+/// Writes a record of a run. Its key and its value are each shorter than 4 GiB, as [`Sorter::push`] has checked.
+pub fn write_record(out: &mut impl Write, key: &[u8], value: &[u8]) -> io::Result<()> {
+    [&(key.len() as u32).to_le_bytes(), &(value.len() as u32).to_le_bytes(), key, value]
+        .into_iter()
+        .try_for_each(|bytes| out.write_all(bytes))
 }
 
 /// The first eight bytes of a key, or all and zeros: of two keys with different ones, the smaller key has the smaller.
@@ -148,6 +156,12 @@ pub struct Sorted {
 }
 
 impl Sorted {
+    /// Runs of one partition, which lie in a file between these offsets. Later ones win.
+    pub fn of_file(file: File, bounds: &[u64]) -> Sorted {
+        let file = Arc::new(file);
+        Sorted { runs: bounds.windows(2).map(|bounds| Run { file: Arc::clone(&file), bounds: bounds.to_vec() }).collect() }
+    }
+
     /// The records of a partition in the order of their keys, each key once.
     pub fn read(&self, partition: u16) -> io::Result<Merged> {
         let section = |run: &Run| Section {

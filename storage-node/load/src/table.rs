@@ -3,16 +3,17 @@
 use crate::{
     columns::{Columns, Partition, Role, Used},
     expiry::{self, Unit},
-    row::{Row, Value},
+    row::{Row, Value, shown},
 };
 use bytes::Bytes;
 use clap::Args;
+use serde::{Deserialize, Serialize};
 
 const SHARED_UNIT: &str = "is named as seconds, but --time-unit gives it and \"expires_at\" another unit: write \"expires_at\" in seconds or as a \
                            timestamp and drop that flag, or choose one of the two with --ttl-column or --expires-at-column";
 
 /// The flags that all tables are read by.
-#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[command(next_help_heading = "Columns of Parquet, JSON and CSV")]
 pub struct TableOptions {
     /// Which columns mean what.
@@ -61,12 +62,16 @@ impl<'a> Table<'a> {
         let mut row = Row { database: 0, key: Bytes::new(), value: Value::Hash(Vec::new()), expire_ms: None };
         let has_other_unit = self.options.time_unit.is_some_and(|unit| unit != Unit::Seconds);
         let is_unit_shared = has_other_unit && used.iter().any(|column| column.role == Role::ExpiresAt);
-        for column in used {
+        let is_deleted = is_deleted(used, &mut cell)?;
+        if is_deleted {
+            row.value = Value::Deleted;
+        }
+        for column in used.iter().filter(|column| column.role == Role::Key || !is_deleted) {
             let taken = cell(column).and_then(|cell| match column.role {
                 Role::Ttl if is_unit_shared && expiry::is_number(&cell) => Err(SHARED_UNIT.to_owned()),
                 _ => self.put(&mut row, column, cell),
             });
-            taken.map_err(|mistake| format!("column {:?} {mistake}", String::from_utf8_lossy(&column.name)))?;
+            taken.map_err(|mistake| of_column(column, &mistake))?;
         }
         Ok(row)
     }
@@ -74,7 +79,7 @@ impl<'a> Table<'a> {
     fn put(&self, row: &mut Row, column: &Used, cell: Cell) -> Result<(), String> {
         match (column.role, cell) {
             (Role::Key | Role::Value, Cell::Null) => return Err("is null: filter such rows out".to_owned()),
-            (_, Cell::Null) => {}
+            (_, Cell::Null) | (Role::Delete, _) => {}
             // pandas turns integers into these where one is missing, and large ids lose their last digits.
             (Role::Key, Cell::Float(_)) => return Err("has floating-point keys: cast it to an integer or a string".to_owned()),
             (Role::Key, Cell::Text(text)) => row.key = self.key(text),
@@ -112,6 +117,21 @@ impl<'a> Table<'a> {
     }
 }
 
+fn of_column(column: &Used, mistake: &str) -> String {
+    format!("column {:?} {mistake}", String::from_utf8_lossy(&column.name))
+}
+
+/// Whether a row has the mark of a deletion. What is neither yes nor no is an error, since either guess could lose data.
+pub(crate) fn is_deleted(used: &[Used], mut cell: impl FnMut(&Used) -> Result<Cell, String>) -> Result<bool, String> {
+    let Some(column) = used.iter().find(|column| column.role == Role::Delete) else { return Ok(false) };
+    let (Cell::Text(text) | Cell::Float(text)) = cell(column).map_err(|mistake| of_column(column, &mistake))? else { return Ok(false) };
+    match &text.trim_ascii().to_ascii_lowercase()[..] {
+        b"true" | b"t" | b"yes" | b"y" | b"1" | b"1.0" => Ok(true),
+        b"false" | b"f" | b"no" | b"n" | b"0" | b"0.0" | b"" => Ok(false),
+        _ => Err(of_column(column, &format!("is {}: write true or 1 to delete the key, and otherwise false, 0 or nothing", shown(&text)))),
+    }
+}
+
 /// What the tests of all formats share.
 #[cfg(test)]
 pub(crate) mod testing {
@@ -146,6 +166,7 @@ pub(crate) mod testing {
             Value::String(value) => words.push(format!("'{}'", text(value))),
             Value::Hash(fields) => words.extend(fields.iter().map(|(field, value)| format!("{}={}", text(field), text(value)))),
             Value::SortedSet(members) => words.extend(members.iter().map(|(member, score)| format!("{}:{score}", text(member)))),
+            Value::Deleted => words.push("deleted".to_owned()),
             Value::Dumped(_) | Value::Library(_) => {}
         }
         words.extend(row.expire_ms.map(|expire_ms| format!("@{expire_ms}")));

@@ -3,11 +3,12 @@
 use crate::{
     LoadError,
     records::Records,
-    row::{Row, Value, shown},
+    row::{Value, shown},
     sample::Samples,
-    sort::{Merged, Sorter},
+    sort::{Merged, Sorter, row_of},
 };
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File},
     io::Read,
@@ -17,7 +18,7 @@ use std::{
 use strata_archive::write::checkpoint::LocalFile;
 use strata_base::{FeatureLevel, Hlc, ShardId, SlotRange};
 use strata_engine::tablet::{RocksTabletStore, Tablet, TabletChange, TabletFamily};
-use strata_kv::{AllCounts, format::record};
+use strata_kv::AllCounts;
 use strata_node::descriptor::{APPLIED_KEY, Applied};
 use strata_raft_group::Start;
 
@@ -34,7 +35,7 @@ pub struct ShardRows {
     pub level: FeatureLevel,
     /// When the build began, in milliseconds since the Unix epoch: rows that expired by then are left out.
     pub now_ms: u64,
-    /// Its rows by their encoded keys, each with what [`Row::pack`] wrote.
+    /// Its rows by their encoded keys, each with what [`Row::pack`](crate::row::Row::pack) wrote.
     pub rows: Merged,
     /// Sorts what is due, by time.
     pub due: Sorter,
@@ -48,12 +49,19 @@ pub struct Loaded {
     pub tablet: Arc<dyn Tablet>,
     /// What it says of itself.
     pub applied: Applied,
-    /// Rows that had expired.
-    pub expired: u64,
-    /// Libraries of functions.
-    pub libraries: u64,
+    /// Rows that did not become keys.
+    pub others: Others,
     /// Some of the rows.
     pub samples: Samples,
+}
+
+/// Numbers of rows that did not become keys, although no later row replaced them.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub struct Others {
+    pub expired: u64,
+    pub deleted: u64,
+    /// Libraries of functions.
+    pub libraries: u64,
 }
 
 impl ShardRows {
@@ -61,23 +69,27 @@ impl ShardRows {
     pub fn write(self, store: &RocksTabletStore) -> Result<Loaded, LoadError> {
         let ShardRows { shard, slots, level, now_ms, rows, mut due, mut samples } = self;
         let mut records = Records { slots, level, hlc: Hlc::from_millis(now_ms), counts: AllCounts::default() };
-        let (mut expired, mut libraries, mut applied) = (0, 0, Applied::default());
+        let (mut others, mut applied) = (Others::default(), Applied::default());
         let tablet = store.create_sorted(shard, GENERATION, |writer| {
             for record in rows {
-                let row = row_of(record?)?;
+                let row = row_of(record?, 0)?;
+                if row.value == Value::Deleted {
+                    others.deleted += 1;
+                    continue;
+                }
                 if row.expire_ms.is_some_and(|expire_ms| expire_ms <= now_ms) {
-                    expired += 1;
+                    others.expired += 1;
                     samples.offer_expired(&row);
                     continue;
                 }
                 let written =
                     records.of(&row).map_err(|error| LoadError::Broken(format!("{} cannot be written: {error:?}", shown(&row.key))))?;
                 // All fields of a hash may have expired.
-                expired += u64::from(written.is_empty());
+                others.expired += u64::from(written.is_empty());
                 if !written.is_empty() {
                     samples.offer(&row);
                 }
-                libraries += u64::from(matches!(row.value, Value::Library(_)));
+                others.libraries += u64::from(matches!(row.value, Value::Library(_)));
                 for (family, key, value) in written {
                     if family == TabletFamily::Due {
                         due.push(0, &key, &value)?;
@@ -93,15 +105,8 @@ impl ShardRows {
             applied = Applied { index: Start::ORIGIN + 1, term: Start::ORIGIN, hlc: records.hlc, counts: records.counts };
             Ok::<_, LoadError>(vec![TabletChange::Put(TabletFamily::System, Bytes::from_static(APPLIED_KEY), applied.encode())])
         })?;
-        Ok(Loaded { tablet, applied, expired, libraries, samples })
+        Ok(Loaded { tablet, applied, others, samples })
     }
-}
-
-fn row_of((meta_key, packed): (Vec<u8>, Vec<u8>)) -> Result<Row, LoadError> {
-    let meta_key = Bytes::from(meta_key);
-    let key = record::user_key(&meta_key).map(|key| meta_key.slice_ref(key));
-    let row = key.and_then(|key| Row::unpack(key, Bytes::from(packed)));
-    row.ok_or_else(|| LoadError::Broken("a sorted file does not hold what was written into it: the disk may be failing".to_owned()))
 }
 
 /// Puts the files of a tablet into a folder, which must not exist, and names them.
@@ -134,8 +139,9 @@ fn checksum(path: &Path) -> std::io::Result<(u64, u32)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::row::Row;
     use strata_engine::tablet::{MemoryTablet, RocksSettings, TabletDigest};
-    use strata_kv::{Overlay, Reply, View, command};
+    use strata_kv::{Overlay, Reply, View, command, format::record};
     use strata_node::bridge::{TabletReader, apply_effect};
 
     const NOW_MS: u64 = 1_700_000_000_000;
@@ -164,7 +170,7 @@ mod tests {
     fn command_of(row: &Row) -> Vec<Bytes> {
         let begin = |name: &'static str| vec![Bytes::from(name), row.key.clone()];
         match &row.value {
-            Value::Dumped(_) | Value::Library(_) => unreachable!("these are written by their commands"),
+            Value::Dumped(_) | Value::Library(_) | Value::Deleted => unreachable!("these are written by their commands"),
             Value::String(value) => {
                 let until = row.expire_ms.map(|expire_ms| [Bytes::from("PXAT"), Bytes::from(expire_ms.to_string())]);
                 [begin("SET"), vec![value.clone()], until.into_iter().flatten().collect()].concat()
@@ -224,7 +230,7 @@ mod tests {
         }
         let digest = |tablet: &Arc<dyn Tablet>| TabletDigest::of(&*tablet.snapshot()).expect("it can be read");
         assert_eq!(digest(&loaded.tablet), digest(&written));
-        assert_eq!((loaded.applied.hlc, loaded.applied.counts, loaded.expired), (hlc, counts, late));
+        assert_eq!((loaded.applied.hlc, loaded.applied.counts, loaded.others.expired), (hlc, counts, late));
         assert!(late > 0 && counts.total().expires > 0);
     }
 }

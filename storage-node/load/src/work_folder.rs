@@ -7,11 +7,14 @@
 //!
 //! A folder with such an `OWNER` that is not locked is that of a killed build. The leading `_` hides it from a build whose input is `--work-dir` itself.
 
+use clap::Args;
 use std::{
     fs::{self, File},
     io::{self, Read as _, Write as _},
     path::{Path, PathBuf},
 };
+use strata_client::output::log;
+use strata_node::{cli::run::seed, shell::runtime::clock::SystemClock};
 
 const PREFIX: &str = "_strata-load-";
 const OWNER: &str = "OWNER";
@@ -19,6 +22,27 @@ const FILES: &str = "files";
 
 /// The work folder of earlier releases, and their lock. Nothing in that folder proves who made it.
 const UNMARKED: (&str, &str) = ("strata-load", "strata-load.lock");
+
+/// Where rows are sorted.
+#[derive(Args)]
+pub struct WorkOptions {
+    /// Folder for temporary files, with room for about twice the size of the rows. The program makes a folder of its own in it.
+    #[arg(long)]
+    work_dir: PathBuf,
+    /// Memory in which rows are sorted, in MiB.
+    #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u32).range(16..))]
+    memory_mib: u32,
+}
+
+impl WorkOptions {
+    pub fn open(&self) -> io::Result<WorkFolder> {
+        WorkFolder::new(&self.work_dir, seed(SystemClock::start()), &mut |line| log(line))
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        (self.memory_mib as usize) << 20
+    }
+}
 
 /// A folder that only one build uses, and that goes with it.
 pub struct WorkFolder {

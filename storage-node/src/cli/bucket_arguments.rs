@@ -96,6 +96,14 @@ impl BucketArguments {
         BucketArguments { path: Some(path.to_owned()), ..self.clone() }.settings(std::iter::empty())
     }
 
+    /// Likewise for a program that takes `s3://BUCKET/KEY` in place of `--bucket` and `--path`. Only the server and the credentials count.
+    pub fn settings_in(&self, bucket: &str) -> Result<config::Archive, NoBucket> {
+        if self.bucket.is_some() || self.path.is_some() {
+            return Err(NoBucket::Settings("--bucket and --path have no use here: write s3://BUCKET/KEY in place of a file".to_owned()));
+        }
+        BucketArguments { bucket: Some(bucket.to_owned()), ..self.clone() }.settings_at("s3")
+    }
+
     /// The bucket that is meant: the configuration's, with what flags replace.
     pub fn settings(&self, variables: impl Iterator<Item = (String, String)>) -> Result<config::Archive, NoBucket> {
         let base = match &self.config {

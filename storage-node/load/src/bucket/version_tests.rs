@@ -1,13 +1,9 @@
 //! An input that is replaced by one of the same size.
 
 use super::{Bucket, PIECE_BYTES};
-use crate::archive::Archive;
+use crate::store::Store;
 use std::io;
-use strata_archive::format::layout::Layout;
-use strata_node::{
-    config,
-    shell::{runtime::clock::SystemClock, s3::object_stores::ObjectStores},
-};
+use strata_node::config;
 use tokio::{
     io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
     net::TcpListener,
@@ -59,9 +55,7 @@ fn read(lists: [char; 2], pieces: [char; 2]) -> io::Result<u64> {
     };
     let mut server = JoinSet::new();
     server.spawn_on(serve(listener, lists, pieces), runtime.handle());
-    let (stores, layout) = (ObjectStores::new(&settings, runtime.handle().clone()), Layout::new("shop/orders").expect("a path"));
-    let archive = Archive { place: stores.place(), stores, layout, clock: SystemClock::start(), patience_millis: 30_000 };
-    let parts = Bucket::new(&archive, "bucket", runtime.handle()).parts("rows/").expect("the folder is listed");
+    let parts = Bucket::new(&Store::new(&settings, 30, runtime.handle()), "bucket", None).parts("rows/").expect("the folder is listed");
     let mut input = parts[0].open()?;
     io::copy(&mut input, &mut io::sink())
 }

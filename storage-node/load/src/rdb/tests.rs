@@ -23,7 +23,7 @@ fn rows(bytes: &[u8], options: Options) -> (Vec<Row>, Option<InputError>, BTreeM
 /// Redis gives neither fields nor members an order in its files.
 fn ordered(mut row: Row) -> Row {
     match &mut row.value {
-        Value::String(_) | Value::Dumped(_) | Value::Library(_) => {}
+        Value::String(_) | Value::Dumped(_) | Value::Library(_) | Value::Deleted => {}
         Value::Hash(fields) => fields.sort(),
         Value::SortedSet(members) => members.sort_by(|(one, _), (other, _)| one.cmp(other)),
     }
@@ -50,6 +50,7 @@ fn a_file_of_redis_7_is_read_in_all_its_encodings() {
         let _ = write!(text, "{} {expire_ms:?}", shown(&key));
         let _ = match value {
             Value::String(value) | Value::Dumped(value) | Value::Library(value) => writeln!(text, " {}", shown(&value)),
+            Value::Deleted => panic!("no RDB file deletes a key"),
             Value::Hash(fields) => {
                 writeln!(
                     text,
