@@ -8,6 +8,7 @@ use crate::{
     limits::CALLS_MAX,
     promote,
     terminal::{Format, note, print},
+    undo,
     views::{
         Nodes, View, busiest,
         recovery::Recovery,
@@ -41,6 +42,7 @@ pub async fn run(Arguments { command, kubectl, output }: Arguments) -> Result<()
         Command::Recover { target, confirm, .. } if confirm.is_empty() => output.render(&Recovery::of(kubectl.cluster(&target).await?)),
         Command::Recover { target, confirm, deadline } => output.render(&jobs::recover(&kubectl, &target, &confirm, &deadline).await?),
         Command::Promote(arguments) => output.render(&promote::run(&kubectl, &arguments).await?),
+        Command::Undo(arguments) => output.render(&undo::run(&kubectl, &arguments).await?),
         Command::Drain(arguments) => output.render(&drain::run(&kubectl, &arguments).await?),
         Command::Restore(Restore::Plan(plan)) => output.render(&jobs::plan(&kubectl, &plan).await?),
         Command::Logs(Logs::Bundle { target, to, operator_namespace }) => {

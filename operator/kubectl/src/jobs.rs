@@ -14,7 +14,7 @@ use crate::{
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use strata_base::StoreId;
-use strata_crds::{Archive, GROUP, KVBackup, KVCluster, KVRestore, RestorePlan, VERSION};
+use strata_crds::{Archive, ArchiveLocation, GROUP, KVBackup, KVCluster, KVRestore, RestorePlan, VERSION};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 
 pub async fn backup(kubectl: &Kubectl, target: &Target, chosen: Option<String>, deadline: &Deadline) -> Result<KVBackup> {
@@ -32,12 +32,8 @@ pub async fn plan(kubectl: &Kubectl, plan: &Plan) -> Result<RestorePlan> {
         Some(store) => json!({"objectStoreRef": {"name": store}, "path": plan.path}),
         None => {
             let cluster = kubectl.cluster(&plan.target).await?;
-            let Archive { object_store_ref, path, .. } = archive(&cluster)?;
-            let path = path.clone().unwrap_or_else(|| format!("{}/{}", namespace(&cluster), name(&cluster)));
-            match cluster.status.as_ref().and_then(|status| status.archive.as_ref()?.location.as_ref()) {
-                Some(location) => json!({"objectStoreRef": {"name": location.object_store}, "path": location.path}),
-                None => json!({"objectStoreRef": object_store_ref, "path": path}),
-            }
+            let ArchiveLocation { object_store, path } = location(&cluster)?;
+            json!({"objectStoreRef": {"name": object_store}, "path": path})
         }
     };
     let target = match (&plan.time, &plan.backup) {
@@ -67,6 +63,14 @@ pub async fn recover(kubectl: &Kubectl, target: &Target, stores: &[StoreId], dea
     kubectl.run(&["patch", &object, "--type=merge", "--patch", &json!({"spec": {"repair": {"lostStores": stores}}}).to_string()]).await?;
     let Recovering(cluster) = wait(kubectl, &object, deadline).await?;
     Ok(Recovery::of(cluster))
+}
+
+/// Where a cluster archives.
+pub fn location(cluster: &KVCluster) -> Result<ArchiveLocation> {
+    let Archive { object_store_ref, path, .. } = archive(cluster)?;
+    let path = path.clone().unwrap_or_else(|| format!("{}/{}", namespace(cluster), name(cluster)));
+    let reported = cluster.status.as_ref().and_then(|status| status.archive.as_ref()?.location.clone());
+    Ok(reported.unwrap_or(ArchiveLocation { object_store: object_store_ref.name.clone(), path }))
 }
 
 fn archive(cluster: &KVCluster) -> Result<&Archive> {

@@ -45,6 +45,11 @@ impl Kubectl {
         Ok(self.call(&["create", "--filename=-", "--output=name"], Some(object), CALL_DEADLINE).await?.trim().to_owned())
     }
 
+    /// Creates an object, and returns it as it is stored.
+    pub async fn create_and_get(&self, object: &Value) -> Result<Value> {
+        from_json(&self.call(&["create", "--filename=-", "--output=json"], Some(object), CALL_DEADLINE).await?)
+    }
+
     /// Asks for the eviction of a pod, which its disruption budget may refuse.
     pub async fn evict(&self, namespace: &str, pod: &str, is_dry_run: bool) -> Result<()> {
         let url = format!("/api/v1/namespaces/{namespace}/pods/{pod}/eviction{}", if is_dry_run { "?dryRun=All" } else { "" });

@@ -34,3 +34,12 @@ pub const SHARDS_NAMED_MAX: usize = 16;
 
 /// Maximum number of machines that are offered for a mistyped name; with more, none is.
 pub const MACHINES_NAMED_MAX: usize = 10;
+
+/// How long `undo` waits for the archive to reach its time. The status is up to about 15 s behind.
+pub const ARCHIVE_DEADLINE: Duration = Duration::from_secs(60);
+
+/// Maximum number of polls in a row that may fail while `undo` follows its Job.
+pub const FAILED_POLLS_MAX: usize = 30;
+
+/// Number of lines that `undo` reads from the end of its Job's log.
+pub const UNDO_LINES: usize = 100;

@@ -1,4 +1,4 @@
-//! `kubectl strata`: shows clusters, makes backups, plans restores, promotes standbys, drains machines and collects logs.
+//! `kubectl strata`: shows clusters, makes backups, plans restores, undoes changes, promotes standbys, drains machines and collects logs.
 //!
 //! ```text
 //! arguments ─► commands, jobs, bundle ─► kubectl ─► API server ─► resources; by its proxy, the status port of each pod
@@ -6,7 +6,7 @@
 //! ```
 //!
 //! - Every request is a call of `kubectl`, so logins and proxies work exactly as they do there.
-//! - It reads no Secret and gives no order to a node. It creates only KVBackups, and KVRestores of mode Plan.
+//! - It reads no Secret and gives no order to a node. It creates only KVBackups, KVRestores of mode Plan, and the Job of an `undo` with its approval.
 //! - Only `drain` changes machines and deletes pods, and only it looks at all namespaces.
 //! - Only `top --keys` runs a program in pods, and only it asks for the names of keys.
 //! - Results go to standard output; warnings and progress go to standard error.
@@ -22,6 +22,7 @@ mod limits;
 mod promote;
 mod redact;
 mod terminal;
+mod undo;
 mod views;
 
 use clap::Parser;

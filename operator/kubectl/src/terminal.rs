@@ -32,6 +32,15 @@ pub fn note(line: &str) {
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
+/// Asks on standard error. Only the answer `yes` agrees; the end of the input does not.
+pub async fn agrees(question: &str) -> bool {
+    let _ = write!(std::io::stderr(), "{question} Type yes to go on: ");
+    let (sender, answer) = tokio::sync::oneshot::channel();
+    // A read cannot be interrupted, so nobody waits for this thread.
+    let reader = std::thread::Builder::new().name("question".to_owned()).spawn(move || sender.send(std::io::stdin().lines().next()));
+    reader.is_ok() && matches!(answer.await, Ok(Some(Ok(line))) if line.trim().eq_ignore_ascii_case("yes"))
+}
+
 /// A bar that is drawn only on a terminal, and removed when it is dropped.
 pub fn progress_bar(length: u64) -> ProgressBar {
     let style = ProgressStyle::with_template("{bar:24} {percent:>3}% {elapsed} {msg}").expect("the template is valid");

@@ -8,6 +8,7 @@ pub mod recovery;
 pub mod shards;
 pub mod status;
 pub mod top;
+pub mod undo;
 
 use std::{collections::BTreeMap, fmt::Display};
 
