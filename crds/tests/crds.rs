@@ -61,7 +61,7 @@ fn examples_are_what_the_types_say() {
                 "KVLoad" => check_type::<KVLoad>(&document),
                 "KVRestore" => check_type::<KVRestore>(&document),
                 "KVScheduledBackup" => check_type::<KVScheduledBackup>(&document),
-                "Secret" => Ok(()),
+                "Secret" | "Job" => Ok(()),
                 other => Err(format!("{other} is no kind of ours")),
             };
             failures.extend(result.err().map(|error| format!("{}: {kind}: {error}", path.display())));
@@ -69,7 +69,7 @@ fn examples_are_what_the_types_say() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    assert_eq!(kinds.len(), 7, "there is an example of every kind, and a Secret: {kinds:?}");
+    assert_eq!(kinds.len(), 8, "there is an example of every kind, a Secret and a Job: {kinds:?}");
 }
 
 #[test]

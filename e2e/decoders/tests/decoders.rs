@@ -202,6 +202,8 @@ const NO_TARGET: &[(&str, &str)] = &[
     ("storage-node/src/cli/run/log_bound.rs", "one number of the configuration, which the toml crate reads alone"),
     ("storage-node/engine/src/tablet/rocks/reclaim/blobs.rs", "a text that RocksDB makes in this process"),
     ("storage-node/load/src/parquet/metadata.rs", "a part of Parquet's footer: the loader's tests flip each bit of a file"),
+    ("storage-node/load/src/build/tasks/receipts.rs", "documents of this very release, with a checksum, which serde reads alone"),
+    ("storage-node/load/src/export/destination.rs", "two small documents, which serde reads alone"),
     ("storage-node/src/shell/peer/snapshot/kept.rs", "a map of numbers that serde reads alone: without it, all files are verified"),
     ("storage-node/src/host/shard/lifecycle/recovery.rs", "a catalog, as orders and envelopes carry it"),
 ];

@@ -1,11 +1,12 @@
-//! Bulk load: a Job turns rows into an archive, and a cluster begins from it.
+//! Bulk load: a Job turns rows into an archive, the Jobs of the example do so in tasks, and a cluster begins from that.
 
 use crate::world::World;
 use redis::Value;
-use std::sync::Arc;
+use std::{fs, sync::Arc};
 use strata_e2e::{
     failure::Failure,
     harness::kubernetes::{install::image, manifest::archived},
+    place::repository,
     workload::client::{Door, RedisClient},
 };
 
@@ -52,17 +53,51 @@ spec:
 }
 
 const RESTORE: &str = "apiVersion: strata.dev/v1alpha1\nkind: KVRestore\nmetadata:\n  name: rows\nspec:\n  mode: NewCluster\n  source:\n    \
-                       objectStoreRef:\n      name: s3\n    path: loads/rows\n";
+                       objectStoreRef:\n      name: s3\n    path: loads/orders-2026-03-01\n";
+
+/// Returns the Job's log.
+async fn until_complete(world: &World, job: &str) -> Result<String, Failure> {
+    let waited = world.kube.kubectl(&["wait", "--for=condition=Complete", job, "--timeout=50s"]).await;
+    let said = world.kube.kubectl(&["logs", job]).await;
+    waited.map_err(|failure| Failure::broken(format!("{job} does not end well: {failure}; it says {said:?}"))).and(said)
+}
+
+/// Applies the example as its comment says, with fewer tasks and with the rows in the lab's bucket. Returns the log of the last step.
+async fn build_in_tasks(world: &World, endpoint: &str) -> Result<String, Failure> {
+    let folder = world.folder.join("s3/strata/rows");
+    for part in 0..3 {
+        let rows: String = (part..ROWS).step_by(3).map(|row| format!("row:{row},{row}\n")).collect();
+        let written =
+            fs::create_dir_all(&folder).and_then(|()| fs::write(folder.join(format!("{part}.csv")), format!("key,value\n{rows}")));
+        written.map_err(Failure::of("write rows into the bucket"))?;
+    }
+    let example = fs::read_to_string(repository().join("crds/examples/build-in-tasks.yaml")).map_err(Failure::of("read the example"))?;
+    let edits = [
+        ("https://s3.example.com", endpoint),
+        ("strata:0.1.0", &image()),
+        ("s3://exports/orders", "s3://strata/rows"),
+        ("=32", "=3"),
+        (": 32", ": 3"),
+        ("=16", "=4"),
+        (": 16", ": 4"),
+        ("cpu: \"1\", memory: 1Gi", "cpu: 10m"),
+    ];
+    let (manifest, mut said) = (edits.iter().fold(example, |text, (old, new)| text.replace(old, new)), String::new());
+    for step in ["plan", "sort", "build", "finish"] {
+        world.kube.kubectl_with(&["apply", "--filename", "-", "--selector", &format!("step={step}")], &manifest).await?;
+        said = until_complete(world, &format!("job/load-{step}")).await?;
+    }
+    world.kube.delete(&["jobs", "--selector", "step"]).await.map(|()| said)
+}
 
 pub async fn a_cluster_begins_from_rows_that_a_job_loaded(world: &mut World) -> Result<(), Failure> {
     world.object_store().await?;
     let endpoint = world.kube.kubectl(&["get", "kvobjectstore", "s3", "--output=jsonpath={.spec.endpoint}"]).await?;
     world.kube.apply(&job(endpoint.trim())).await?;
-    let waited = world.kube.kubectl(&["wait", "--for=condition=Complete", "job/load", "--timeout=50s"]).await;
-    if let Err(failure) = waited {
-        let said = world.kube.kubectl(&["logs", "job/load"]).await;
-        return Err(Failure::broken(format!("the Job does not end well: {failure}; it says {said:?}")));
-    }
+    let single = until_complete(world, "job/load").await?;
+    let in_tasks = build_in_tasks(world, endpoint.trim()).await?;
+    let summary = format!("{ROWS} keys in 4 shards");
+    Failure::unless(single.contains(&summary) && in_tasks.contains(&summary), || format!("the builds say {single} and {in_tasks}"))?;
     world.kube.apply(RESTORE).await?;
     let policy = "  bootstrap:\n    policy: RestoreOnly\n    restoreRef:\n      name: rows\n";
     let cluster = world.declare("loaded", &archived(policy)).await?;

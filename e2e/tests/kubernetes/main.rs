@@ -36,6 +36,7 @@ mod standby;
 mod tables;
 mod tenants;
 mod tiering;
+mod undo;
 mod upgrade;
 mod volumes;
 mod world;
@@ -94,6 +95,7 @@ const STORIES: &[&str] = &[
     "a_table_is_replaced_under_load_and_restored",
     "small_keys_move_to_the_bucket_and_the_status_counts_them",
     "shards_split_under_load_and_are_backed_up",
+    "a_prefix_is_undone_while_the_cluster_serves",
     "two_of_three_disks_are_lost_and_the_third_recovers",
     "machines_are_deleted_and_replaced_in_turn",
     "disks_are_lost_in_turn_and_the_cluster_is_restored",
@@ -155,6 +157,7 @@ async fn play(story: &str, world: &mut World) -> Result<(), Failure> {
         "an_archive_is_added_under_load_and_restored" => bucket::an_archive_is_added_under_load_and_restored(world).await,
         "a_second_cluster_goes_back_before_a_flushall" => bucket::a_second_cluster_goes_back_before_a_flushall(world).await,
         "a_cluster_begins_from_rows_that_a_job_loaded" => load::a_cluster_begins_from_rows_that_a_job_loaded(world).await,
+        "a_prefix_is_undone_while_the_cluster_serves" => undo::a_prefix_is_undone_while_the_cluster_serves(world).await,
         "wrong_credentials_are_named_and_right_ones_heal" => bucket::wrong_credentials_are_named_and_right_ones_heal(world).await,
         "a_path_with_a_living_owner_is_refused" => bucket::a_path_with_a_living_owner_is_refused(world).await,
         "old_examples_become_ready_and_are_backed_up" => old_manifests::old_examples_become_ready_and_are_backed_up(world).await,

@@ -26,6 +26,7 @@ mod follow;
 mod frozen;
 mod full_disk;
 mod hops;
+mod ingest;
 mod judged;
 mod libraries;
 mod listeners;

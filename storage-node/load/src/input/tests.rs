@@ -110,3 +110,32 @@ fn a_time_to_live_of_up_to_a_century_loads_as_seconds_with_a_warning() {
         assert!(warning.contains(words), "{warning}");
     }
 }
+
+#[test]
+fn a_marked_row_deletes_its_key_whatever_else_it_has() {
+    let flags = "--delete-column gone";
+    let csv = b"key,value,ttl_seconds,Gone\na,1,,\nb,,soon, TRUE\nc,3,,0.0\nd,4,,1\n";
+    let json = b"{\"key\":\"a\",\"value\":1}\n{\"key\":\"b\",\"gone\":true}\n{\"key\":\"c\",\"value\":3,\"gone\":false}\n{\"key\":\"d\",\"x\":4,\"gone\":1}";
+    for file in [&csv[..], json] {
+        assert_eq!(load(&[("rows", file)], flags).expect("it is sound"), ["a '1'", "b deleted", "c '3'", "d deleted"]);
+    }
+    assert_eq!(load(&[("keys", b"key,gone\na,yes\n")], flags).expect("it needs no values"), ["a deleted"]);
+    for (file, named) in [
+        (&b"key,value,gone\na,1,D\n"[..], "line 2: column \"gone\" is \"D\": write true or 1"),
+        (b"key,gone\na,no\n", "has no members"),
+        (b"key,value,deleted\na,1,1\n", "--delete-column"),
+        (b"{\"key\":\"a\",\"deleted\":true}", "correct --delete-column"),
+        (b"key,value,ttl,gone\na,1,5,\n", "looks like an expire time"),
+    ] {
+        let error = load(&[("rows", file)], flags).expect_err("it is refused");
+        assert!(error.contains(named), "{error}");
+    }
+}
+
+#[test]
+fn the_digest_of_a_build_without_deletions_is_that_of_earlier_releases() {
+    let earlier =
+        "Columns { key_column: None, key_prefix: None, value_column: None, field_columns: [], ttl_column: None, expires_at_column: None }";
+    assert_eq!(format!("{:?}", Flags::of("").table.columns), earlier);
+    assert_ne!(format!("{:?}", Flags::of("--delete-column gone").table.columns), earlier);
+}
