@@ -88,6 +88,8 @@ pub struct Wish {
     pub outage: Duration,
     /// Rows that are loaded in bulk.
     pub load_rows: u32,
+    /// Rows of the table that is exported, or built in tasks.
+    pub ingest_rows: u32,
     /// Rows of the smaller CSV file that is built; the other has ten times as many.
     pub csv_rows: u32,
     /// What the shard holds that is copied, in MiB.

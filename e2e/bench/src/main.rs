@@ -65,6 +65,9 @@ struct Arguments {
     /// Rows that are loaded in bulk.
     #[arg(long, default_value_t = 4_000_000)]
     load_rows: u32,
+    /// export, build_tasks: rows of the table. merge has half as many, and merges a tenth as many.
+    #[arg(long, default_value_t = 100_000_000, value_parser = clap::value_parser!(u32).range(1_000..))]
+    ingest_rows: u32,
     /// Rows of the smaller CSV file that is built; the other has ten times as many.
     #[arg(long, default_value_t = 10_000_000, value_parser = clap::value_parser!(u32).range(1..))]
     csv_rows: u32,
@@ -133,6 +136,7 @@ impl Arguments {
             tiering_mib: self.tiering_mib,
             outage: Duration::from_secs(self.outage_seconds),
             load_rows: self.load_rows,
+            ingest_rows: self.ingest_rows,
             csv_rows: self.csv_rows,
             copy_mib: self.copy_mib,
             copy_mib_per_second: self.copy_mib_per_second,

@@ -8,7 +8,7 @@ pub mod replication;
 pub mod targets;
 
 use crate::{Ground, Wish, measure::sample, servers::found_product};
-use archive::{attach, load, load_growth, restore, slabs, tiering, worst_day};
+use archive::{attach, ingest, load, load_growth, restore, slabs, tiering, worst_day};
 use commands::{collections, consumers, families, keyrange, queue, rivals, strings, transactions, walks, wear};
 use node::{blobs, cold, crowd, loops, quota, scrub, slow_disk, slowest_turn, traces, write_path};
 use replication::{changes, moves, outrun, replicas, splits};
@@ -165,6 +165,7 @@ async fn of_disks_and_buckets(ground: &mut Ground) -> Result<(), Failure> {
         worst_day::measure(ground).await?;
     }
     slabs::rows(ground).await?;
+    ingest::rows(ground).await?;
     if ground.wish.has(load::NAME) {
         load::load(ground).await?;
     }

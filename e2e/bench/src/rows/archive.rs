@@ -1,6 +1,7 @@
 //! Rows about the object store: restores, bulk loads and cold values.
 
 pub mod attach;
+pub mod ingest;
 pub mod load;
 pub mod load_growth;
 pub mod restore;

@@ -74,7 +74,7 @@ async fn build(ground: &mut Ground, program: &Path, rows: u64) -> Result<(f64, f
 }
 
 /// The kernel keeps the peak, so none is missed between two looks.
-fn peak_resident_kib(process: u32) -> Option<u64> {
+pub(super) fn peak_resident_kib(process: u32) -> Option<u64> {
     let status = fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?.trim().trim_end_matches(" kB").parse().ok()
 }
