@@ -128,6 +128,7 @@ fn server(subject: &Subject<'_>, text: &mut String) {
         Port::Cluster => ("cluster", facts.cluster_port),
     };
     let Session { table, keyspace, .. } = subject.session;
+    let table = if table.is_empty() { &facts.default_table } else { table };
     let run_id = crate::connection::session::node_id(facts.store);
     lines(
         text,

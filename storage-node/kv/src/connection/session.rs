@@ -512,6 +512,8 @@ pub struct TransactionFacts {
 pub struct NodeFacts {
     /// Our own version; Redis's is [`REDIS_VERSION`].
     pub strata_version: String,
+    /// The table of users that are bound to none; empty for the default table. A scratch copy may choose another.
+    pub default_table: Bytes,
     /// The operating system and machine, as `uname` says.
     pub os: String,
     /// The process id.

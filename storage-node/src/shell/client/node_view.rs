@@ -208,6 +208,7 @@ impl Node for NodeInTable<'_> {
         let table = routes.table(self.table).map(|table| table.id);
         let [blocking_keys, blocking_keys_on_nokey] = self.counters.blocked_keys.totals();
         NodeFacts {
+            default_table: self.default_table.clone(),
             transactions: table.map(|id| self.counters.transactions_of(id, routes.catalog().spans_shards(id))).unwrap_or_default(),
             blocking_keys,
             blocking_keys_on_nokey,
