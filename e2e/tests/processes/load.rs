@@ -265,7 +265,7 @@ fn a_build_that_is_killed_leaves_nothing_and_is_repeated() -> Result<(), Failure
         write(&other_archive, "OWNER", "{}")?;
         refused(scene, &files, "is not empty").await?;
         std::fs::remove_dir_all(&other_archive).map_err(Failure::of("remove a folder of the bucket"))?;
-        for until in ["/OWNER", "/ckpt/"] {
+        for until in ["/OWNER", "/file/"] {
             kill_build(scene, ground, &files, until).await?;
         }
         let mistaken =
