@@ -126,7 +126,7 @@ pub struct Undo {
     #[command(flatten)]
     pub target: Target,
     /// The state at this time, such as 2026-03-01T14:01:00Z.
-    #[arg(long, value_parser = time)]
+    #[arg(long, alias = "at", value_parser = time)]
     pub time: Option<Timestamp>,
     /// The state of this backup.
     #[arg(long)]

@@ -15,7 +15,7 @@ use crate::{
     kubectl::{Kubectl, name},
     limits::{ARCHIVE_DEADLINE, FAILED_POLLS_MAX, POLL, UNDO_LINES},
     terminal::{agrees, note},
-    views::undo::{Phase, Report, Undone, job, reversal},
+    views::undo::{Phase, REVERSAL, Report, Undone, job, reversal},
 };
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -145,7 +145,7 @@ impl Follower<'_> {
         let created = self.kubectl.create_and_get(&approval).await?;
         let moment = created["metadata"]["creationTimestamp"].as_str().unwrap_or_default();
         let command = self.reversal.insert(reversal(self.kubectl, self.arguments, name(self.cluster), moment));
-        note(&format!("approved; the Job goes on if this command ends. To undo it:\n  {command}"));
+        note(&format!("approved; the Job goes on if this command ends. {REVERSAL}\n  {command}"));
         // A change of its pod makes the kubelet mount the approval now, instead of within a minute.
         let pod = pod["metadata"]["name"].as_str().unwrap_or_default();
         let _ = self.kubectl.run(&["annotate", "pod", pod, "--overwrite", "strata.dev/approved=true"]).await;

@@ -109,7 +109,13 @@ impl Connection {
 /// The failure of a connection as a sentence with a remedy.
 pub fn explain(endpoint: &Endpoint, error: &io::Error) -> Error {
     endpoint.fails(match error.kind() {
+        ErrorKind::PermissionDenied if endpoint.password.as_ref().is_some_and(|password| !password.is_empty()) => {
+            format!("refuses the login ({error}): check the user in {}, and {}", endpoint.side.option, endpoint.side.password_origin())
+        }
         ErrorKind::PermissionDenied => format!("refuses the login ({error}): {}", endpoint.side.password_remedy()),
+        ErrorKind::UnexpectedEof if endpoint.tls.is_some() => {
+            format!("closes the connection ({error}): check that it runs, and write redis:// if its port has no TLS")
+        }
         ErrorKind::Unsupported => format!("refuses {error}: it must have that database, and allow it to the user"),
         _ if error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>()) => {
             format!("fails the TLS handshake ({error}): check the host name, and the files in {}-tls-dir", endpoint.side.option)

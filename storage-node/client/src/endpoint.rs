@@ -82,6 +82,10 @@ const SOURCE: Side = Side { name: "source", option: "--from", variable: "SOURCE_
 const TARGET: Side = Side { name: "target", option: "--to", variable: "TARGET_PASSWORD" };
 
 impl Side {
+    pub fn password_origin(&self) -> String {
+        format!("the password of {}-password-file or {}", self.option, self.variable)
+    }
+
     pub fn password_remedy(&self) -> String {
         format!("give the password with {}-password-file or in {}", self.option, self.variable)
     }
@@ -93,6 +97,7 @@ pub struct Endpoint {
     /// `host:port`.
     pub address: String,
     pub user: Option<String>,
+    /// Empty for a user that is named without one.
     pub password: Option<Bytes>,
     pub tls: Option<Arc<rustls::ClientConfig>>,
     /// How long temporary failures are retried.
@@ -132,6 +137,9 @@ impl Endpoint {
         };
         let password = password_file.map(read).transpose()?.or_else(|| std::env::var_os(side.variable).map(OsString::into_encoded_bytes));
         let password = password.filter(|password| !password.is_empty()).map(Bytes::from);
+        // Without a login, a connection would act as `default`, and on its table.
+        let user = user.filter(|user| !user.is_empty());
+        let password = password.or_else(|| user.as_ref().filter(|user| *user != "default").map(|_| Bytes::new()));
         Ok(Endpoint { side, address, user, password, tls, patience: Duration::from_secs(patience_seconds) })
     }
 

@@ -7,7 +7,7 @@
 //!
 //! - Each key changes at once or not at all. One that the target refuses keeps its old value, and is named.
 //! - Every write may be repeated, so none waits for the outcome of an earlier attempt.
-//! - Success means that the archive has all writes, if there is an archive. `WAITARCHIVED` covers only the writes of its own connection.
+//! - Success means that the archive has all writes, if there is an archive. After a restore, `WAITARCHIVED` knows nothing of lost ones.
 
 mod batch;
 mod staged;
@@ -18,8 +18,8 @@ use crate::{
     endpoint::Endpoint,
     key::{Content, Key},
     limits::{
-        BATCH_BYTES_MAX, BATCH_MAX, BATCHES_PER_SECOND_MIN, RESTARTS_MAX, RETRY, SKEW_MILLIS_MAX, UNCONFIRMED_BYTES_MAX, UNCONFIRMED_MAX,
-        WAIT_ARCHIVED_MILLIS,
+        BATCH_BYTES_MAX, BATCH_MAX, BATCHES_PER_SECOND_MIN, EXAMPLES_MAX, RESTARTS_MAX, RETRY, SKEW_MILLIS_MAX, UNCONFIRMED_BYTES_MAX,
+        UNCONFIRMED_MAX, WAIT_ARCHIVED_MILLIS,
     },
     output::{Tally, log, say},
     plain::Piece,
@@ -43,7 +43,7 @@ pub struct MergeOptions {
     #[arg(long)]
     pub only_new: bool,
     /// Maximum number of keys a second. Default: as many as the target takes.
-    #[arg(long, value_name = "KEYS")]
+    #[arg(long, value_name = "KEYS", value_parser = rate)]
     pub rate: Option<NonZeroU64>,
     /// Only the keys of these hash slots, such as 0-8191: to divide the work, or to resume it.
     #[arg(long, value_name = "FIRST-LAST", value_parser = slot_range)]
@@ -54,6 +54,10 @@ pub struct MergeOptions {
     /// Refuse to start unless the user of --to is bound to this table.
     #[arg(long, value_name = "TABLE")]
     pub to_table: Option<String>,
+}
+
+fn rate(text: &str) -> std::result::Result<NonZeroU64, &'static str> {
+    text.parse().map_err(|_| "give a whole number of at least 1, or leave the flag out for no limit")
 }
 
 /// Numbers of keys. A write whose outcome was unknown counts by its second attempt.
@@ -78,7 +82,7 @@ pub struct Merger {
     pub server: Server,
     pub counts: Counts,
     pub left_out: Tally,
-    /// The last key that was put before the last confirmation.
+    /// Up to this key, all that were put are written and confirmed.
     pub confirmed: Option<Key>,
     options: MergeOptions,
     has_archive: bool,
@@ -129,7 +133,7 @@ impl Merger {
     pub fn put(&mut self, key: Key, content: Content) -> Result<()> {
         let is_gone = matches!(content, Content::Present(_, Some(expire_ms)) if expire_ms <= self.now_ms) || content == Content::Absent;
         match content {
-            Content::Unsupported(reason) => self.left_out.add(&reason, &key),
+            Content::Unsupported(reason) => self.leave_out(&reason, &key),
             _ if is_gone && self.options.only_new => self.counts.spared += 1,
             _ if is_gone && self.options.dry_run => self.counts.deleted += 1,
             _ if self.options.dry_run => self.counts.written += 1,
@@ -188,8 +192,9 @@ impl Merger {
     pub fn finish(&mut self) -> Result<()> {
         self.flush()?;
         let timer = Timer::start();
-        while !self.unconfirmed.writes.is_empty() {
-            if self.server.breaks != self.unconfirmed.breaks {
+        // Also without a write: an earlier run may have made all of them, and failed to see them archived.
+        while self.has_archive && !self.options.dry_run {
+            if self.server.breaks != self.unconfirmed.breaks && !self.unconfirmed.writes.is_empty() {
                 self.server.back_off(timer, &Reply::Error("its connection breaks before the archive has the writes".to_owned()))?;
                 self.write_again()?;
                 continue;
@@ -203,7 +208,10 @@ impl Merger {
                 failed => self.server.back_off(timer, &failed)?,
             }
         }
-        (self.unconfirmed, self.confirmed) = (Unconfirmed::new(&self.server), self.last.clone());
+        self.unconfirmed = Unconfirmed::new(&self.server);
+        if self.left_out.total() == 0 {
+            self.confirmed = self.last.clone();
+        }
         Ok(())
     }
 
@@ -271,7 +279,7 @@ impl Merger {
                         open.push(request);
                         is_locked = true;
                     }
-                    Some(_) => self.left_out.add(&refusal(&reply), &batch::first_key(&request)),
+                    Some(_) => self.leave_out(&refusal(&reply), &batch::first_key(&request)),
                 }
             }
             if failing_since.is_none() && (failure.is_some() || is_locked) {
@@ -316,7 +324,7 @@ impl Merger {
                 Outcome::Expired => self.batch.delete(key),
                 Outcome::Vanished => {}
                 Outcome::Refused(reason) => {
-                    self.left_out.add(&reason, key);
+                    self.leave_out(&reason, key);
                     return Ok(false);
                 }
                 Outcome::Failed(reply) => {
@@ -331,6 +339,14 @@ impl Merger {
             break;
         }
         Ok(true)
+    }
+
+    /// Names the first keys at once, since the program may be killed before its end.
+    fn leave_out(&mut self, reason: &str, key: &Key) {
+        if self.left_out.total() < EXAMPLES_MAX {
+            log(format!("{key} is left as it is: {reason}"));
+        }
+        self.left_out.add(reason, key);
     }
 
     fn keep(&mut self, bytes: u64, written: Written) {

@@ -139,6 +139,9 @@ impl Server {
         }
         for (request, reply) in requests.iter().zip(&replies) {
             let remedy = match reply.code() {
+                Some("NOPERM") if reply.error().is_some_and(|error| error.contains(" key")) => {
+                    "let the user access all keys concerned; a merge also writes strata-merge:*"
+                }
                 Some("NOPERM" | "NOAUTH") => "use a user that may run it",
                 Some("MOVED" | "ASK") => "do not move slots or fail over meanwhile",
                 Some("READONLY") => "name the primary",

@@ -90,16 +90,25 @@ fn string_bytes(content: &Content) -> u64 {
     if let Content::Present(Value::String(string), _) = content { string.len() as u64 } else { 0 }
 }
 
+/// Why a list or a long string is not returned. Its pieces are taken by position, so they fit together only if nobody writes meanwhile.
+pub const CHANGES: &str = "it changes while it is read; a scratch copy would stand still";
+
 /// Reads one key by plain commands. If it ends before all its pieces were read, the last piece says that it is absent.
 pub fn pieces(server: &mut Server, key: &Key, take: &mut TakePiece<'_>) -> Result<()> {
-    let keys = std::slice::from_ref(key);
-    let heads = plain::heads(server, keys)?;
+    let (keys, on) = (std::slice::from_ref(key), |name| Request::new(name).on(key.database));
+    server.ask_all(&[on("UNWATCH"), key.request("WATCH")])?;
+    let (breaks, heads) = (server.breaks, plain::heads(server, keys)?);
     let mut walk = Walk::new(keys, &heads);
     while let Some(pieces) = walk.next(server)? {
         for mut piece in pieces {
-            // The scan of a collection that has expired just ends.
-            if piece.is_last && matches!(piece.content, Content::Present(..)) && server.ask(key.request("EXISTS"))? == Reply::Integer(0) {
-                piece.content = Content::Absent;
+            if let (true, Content::Present(value, _)) = (piece.is_last, &piece.content) {
+                let is_unchanged = matches!(server.send(&[on("MULTI"), key.request("EXISTS"), on("EXEC")])?[2], Reply::Array(_));
+                // The scan of a collection that has expired just ends.
+                if server.ask(key.request("EXISTS"))? == Reply::Integer(0) {
+                    piece.content = Content::Absent;
+                } else if matches!(value, Value::List(_) | Value::String(_)) && !(is_unchanged && server.breaks == breaks) {
+                    piece.content = Content::Unsupported(CHANGES.to_owned());
+                }
             }
             if take(piece)?.is_break() {
                 return Ok(());

@@ -40,9 +40,10 @@ pub fn require_empty(target: &mut Server) -> Result<()> {
         return Err(target.endpoint.fails("holds the incomplete copy of another run: if that has ended, empty the target with FLUSHALL"));
     }
     target.scan(|target, keys| {
-        Err(target
-            .endpoint
-            .fails(format!("is not empty (it has {}): it may be cut over already, or in use; name an empty target", keys[0])))
+        Err(target.endpoint.fails(format!(
+            "is not empty (it has {}): it may be cut over already, or in use; name an empty target, or use copy --merge",
+            keys[0]
+        )))
     })
 }
 

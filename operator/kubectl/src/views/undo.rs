@@ -10,6 +10,9 @@ use serde_json::Value;
 /// What the progress and the errors of `strata-follow` begin with. Its other lines are results.
 const PROGRESS: &str = "strata-follow: ";
 
+/// What stands before the command that undoes an undo.
+pub const REVERSAL: &str = "To undo it, together with later writes of clients to these keys:";
+
 /// The end of the log of `strata-follow copy --merge`.
 #[derive(Default)]
 pub struct Report {
@@ -122,8 +125,7 @@ impl Undone {
 
 impl View for Undone {
     fn text(&self) -> String {
-        let end =
-            self.undo_command.as_ref().map_or_else(|| "nothing was changed".to_owned(), |command| format!("to undo this:\n  {command}"));
+        let end = self.undo_command.as_ref().map_or_else(|| "nothing was changed".to_owned(), |command| format!("{REVERSAL}\n  {command}"));
         self.report.iter().chain([&end]).map(|line| format!("{line}\n")).collect()
     }
 }

@@ -1,8 +1,8 @@
 //! `strata-follow copy --merge`: makes some keys of a live table what they are in the source.
 //!
 //! ```text
-//! scan the source ─► read both sides ─► write the keys that differ
 //! scan the target ─► ask the source ──► delete the keys that it lacks        with --delete-others
+//! scan the source ─► read both sides ─► write the keys that differ
 //! ```
 //!
 //! Equal keys are not written, so a run that was interrupted is resumed by the same command. Users, functions and locks are left alone.
@@ -52,6 +52,9 @@ pub struct MergeArguments {
     delete_others: bool,
     #[command(flatten)]
     options: MergeOptions,
+    /// The table that the source must show, if it is a Strata. Default: one of the same name as the target's.
+    #[arg(long, value_name = "TABLE")]
+    from_table: Option<String>,
     /// Unless this file exists, first count what would change, and wait up to an hour for the file.
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     approval_file: Option<PathBuf>,
@@ -67,6 +70,17 @@ impl MergeArguments {
             return Err(Error::Failed("--prefix, --dry-run and the other flags for a live table need --merge: add it".to_owned()));
         }
         Ok(self.merge)
+    }
+
+    /// A scratch copy that was started without `--table` would empty another table.
+    fn check_tables(&self, source: &Server, target: &Server) -> Result<()> {
+        let (found, wanted) = (source.fact("strata_table"), self.from_table.as_deref().unwrap_or(target.fact("strata_table")));
+        if found.is_empty() || wanted.is_empty() || found == wanted {
+            return Ok(());
+        }
+        Err(source
+            .endpoint
+            .fails(format!("shows the table {found}, and not {wanted}: correct its --table or the user, or add --from-table {found}")))
     }
 
     fn selection(&self) -> Result<Selection> {
@@ -101,13 +115,16 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let selection = flags.selection()?;
     let connect = |dry_run| Merger::connect(arguments.servers.target()?, MergeOptions { dry_run, ..flags.options.clone() });
     // A mistake about the target shows before the wait for the source.
-    connect(true)?;
+    let target = connect(true)?.server;
     Server::await_start(&from, Duration::from_secs(flags.startup_seconds));
     let mut source = Source::connect(&from)?;
+    flags.check_tables(&source.primaries[0], &target)?;
     if let Some(file) = flags.approval_file.as_ref().filter(|file| !file.exists()) {
         let (differences, merger) = Pass::run(arguments, &selection, &mut source, connect(true)?)?;
         if differences.added + differences.changed + differences.deleted == 0 {
-            return merger.conclude(arguments.skip_unsupported);
+            let mut confirming = connect(false)?;
+            confirming.left_out = merger.left_out;
+            return confirming.finish().and_then(|()| confirming.conclude(arguments.skip_unsupported));
         }
         merger.left_out.say("would be left out");
         await_approval(file)?;
@@ -139,18 +156,20 @@ impl Pass {
     fn run(arguments: &Arguments, selection: &Selection, source: &mut Source, mut merger: Merger) -> Result<(Differences, Merger)> {
         let target_values = Values::new(&mut merger.server, arguments.plain_reads)?;
         let mut pass = Pass { merger, target_values, differences: Differences::default(), progress: Timer::start() };
+        // Deletions go first: they pass on a full disk or at a quota, and make room for the writes.
+        if arguments.merge.delete_others {
+            selection.scan(&mut Server::connect(pass.merger.server.endpoint.clone())?, |_, keys, place| {
+                pass.show("target", place);
+                pass.delete_absent(source, keys)
+            })?;
+            pass.merger.finish()?;
+        }
         for primary in &mut source.primaries {
             let mut values = Values::new(primary, arguments.plain_reads)?;
             selection.scan(primary, |primary, keys, place| {
                 pass.show("source", place);
                 let keys = if arguments.merge.options.only_new { &pass.absent_on_target(keys)? } else { keys };
                 values.read(primary, keys, |primary, keys, contents| pass.write_differing(primary, keys, contents))
-            })?;
-        }
-        if arguments.merge.delete_others {
-            selection.scan(&mut Server::connect(pass.merger.server.endpoint.clone())?, |_, keys, place| {
-                pass.show("target", place);
-                pass.delete_absent(source, keys)
             })?;
         }
         pass.merger.finish()?;
