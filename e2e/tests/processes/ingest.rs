@@ -23,11 +23,11 @@ struct Tool {
 }
 
 impl Tool {
-    /// `line` begins with the program. `@` stands for the scenario's folder.
+    /// `line` begins with the program. `@` at the start of a word stands for the scenario's folder.
     fn start(scene: &Scene, line: &str) -> Result<Tool, Failure> {
         let folder = scene.cluster.folder();
         let (line, log) =
-            (line.replace('@', &folder.display().to_string()), NamedTempFile::new_in(folder).map_err(Failure::of("create a log"))?);
+            (line.replace(" @", &format!(" {}", folder.display())), NamedTempFile::new_in(folder).map_err(Failure::of("create a log"))?);
         let mut words = line.split_whitespace();
         Ok(Tool { ward: Ward::start(&built(words.next().unwrap_or_default())?, words, log.path())?, log })
     }

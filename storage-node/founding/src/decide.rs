@@ -188,7 +188,7 @@ fn cannot_restore(path: &str, error: &PlanError) -> String {
     let remedy = match error {
         PlanError::Lineage(LineageError::NoCluster { .. }) => {
             return format!(
-                "{path} has a file OWNER but no finished archive: wait for its writer, choose another path, or run remove-archive"
+                "{path} has a file OWNER but no finished archive: wait for its writer (a build in tasks ends with strata-load finish), choose another path, or run remove-archive"
             );
         }
         PlanError::Unfinished { .. } => "",

@@ -62,6 +62,9 @@ pub fn run(arguments: &Arguments) -> Result<(), LoadError> {
     let mut merger = Merger::connect(arguments.target.target(arguments.patience_seconds)?, arguments.merge.clone())?;
     let (work, slots) = (arguments.work.open()?, arguments.merge.slots.unwrap_or(SlotRange::ALL));
     let (rows, count) = sort(arguments, &files, &work, slots, merger.now_ms)?;
+    if count > 0 && !arguments.merge.dry_run {
+        log("an interruption from here on leaves a part of the rows merged; the same command finishes them");
+    }
     if let Err(error) = write(&mut merger, rows, count, slots) {
         merger.left_out.say("left out");
         return Err(LoadError::Broken(format!("{error}; {}", resumption(&merger, slots))));
@@ -71,7 +74,9 @@ pub fn run(arguments: &Arguments) -> Result<(), LoadError> {
 
 /// The rows of these slots, and their number with those that later ones replace. Times to live count from `now_ms`.
 fn sort(arguments: &Arguments, files: &[Input], work: &WorkFolder, slots: SlotRange, now_ms: u64) -> Result<(Merged, u64), LoadError> {
-    let (mut inputs, show_keys) = (arguments.input.inputs(work, now_ms)?, arguments.input.show_keys.into());
+    let mut options = arguments.input.clone();
+    options.table.columns.expects_deletions = true;
+    let (mut inputs, show_keys) = (options.inputs(work, now_ms)?, options.show_keys.into());
     let (mut sorter, mut samples) =
         (RowSorter::new(&work.folder("rows")?, arguments.work.memory_bytes(), 1), Samples::new(show_keys, now_ms));
     let mut expired = 0_u64;
@@ -93,6 +98,7 @@ fn sort(arguments: &Arguments, files: &[Input], work: &WorkFolder, slots: SlotRa
     }
     let mut summary = format!("{} rows read\n", sorter.rows());
     summary.extend(inputs.left_out.iter().filter(|(_, count)| **count > 0).map(|(why, count)| format!("left out: {count} {why}\n")));
+    summary.extend((sorter.rows() == 0).then_some("check: there are no rows: did the job that wrote the files fail?\n"));
     let example = samples.expired().map_or(String::new(), |key| format!(", such as {key}"));
     summary.extend((expired > 0).then(|| format!("check: {expired} rows have expired and delete their keys{example}\n")));
     say(format!("{summary}{}{}", inputs.doubts, Samples::text([&samples].into_iter(), show_keys)).trim_end());

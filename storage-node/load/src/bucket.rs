@@ -6,7 +6,7 @@
 use crate::{
     LoadError,
     columns::Partition,
-    folder::{self, Entry, ICEBERG_LOG, IS_TABLE, TABLE_LOGS},
+    folder::{self, EXPORT_MARKS, Entry, ICEBERG_LOG, IS_TABLE, IS_UNFINISHED_EXPORT, TABLE_LOGS},
     part::{Location, Part},
     store::Store,
 };
@@ -90,6 +90,9 @@ impl Bucket {
         if self.is_in_table(key.trim_end_matches('/')).map_err(unreadable)? {
             return Err(refused(IS_TABLE.to_owned()));
         }
+        if self.has_unfinished_export(key.trim_end_matches('/'), &objects).map_err(unreadable)? {
+            return Err(refused(IS_UNFINISHED_EXPORT.to_owned()));
+        }
         if let Some(size) = size.filter(|_| objects.is_empty()) {
             return Ok(vec![self.part(Listed { key: key.to_owned(), size, tag: None }, Vec::new())]);
         }
@@ -139,6 +142,19 @@ impl Bucket {
                 return Ok(objects);
             }
         }
+    }
+
+    /// Whether an export has begun and not ended, in the folder above a key or among the objects below it.
+    fn has_unfinished_export(&self, key: &str, below: &[Listed]) -> Result<bool, ObjectError> {
+        let (begun, ended) = EXPORT_MARKS;
+        let has = |key: String| match self.page(&key, None) {
+            Err(error) if error.class == ErrorClass::AccessDenied => Ok(false),
+            page => page.map(|(objects, _)| objects.iter().any(|object| object.key == key)),
+        };
+        let above = &key[..key.rfind('/').map_or(0, |slash| slash + 1)];
+        let mut exports = below.iter().filter_map(|object| object.key.strip_suffix(begun));
+        let is_unfinished = |folder: &str| below.iter().all(|object| object.key.strip_prefix(folder) != Some(ended));
+        Ok(exports.any(is_unfinished) || (has(format!("{above}{begun}"))? && !has(format!("{above}{ended}"))?))
     }
 
     /// Whether a folder above a key is a table. Credentials may be limited to the input, so a folder that may not be listed counts as none.

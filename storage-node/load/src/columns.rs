@@ -29,7 +29,7 @@ pub struct Columns {
     /// Columns to load as the fields of a hash, separated by commas. Default: all but key and expire time.
     #[arg(long, value_delimiter = ',')]
     field_columns: Vec<String>,
-    /// Column with the time to live from the start of the build: a duration, or seconds. Default: "ttl_seconds", if it exists.
+    /// Column with the time to live from the start of the load: a duration, or seconds. Default: "ttl_seconds", if it exists.
     #[arg(long, conflicts_with = "expires_at_column")]
     ttl_column: Option<String>,
     /// Column with the expire time: a timestamp, or seconds since 1970. Default: "expires_at", if it exists.
@@ -38,12 +38,16 @@ pub struct Columns {
     /// Column that is true or 1 in the rows whose key is to be deleted. Their other columns are ignored.
     #[arg(long)]
     pub(crate) delete_column: Option<String>,
+    /// Whether to refuse a column named like `deleted` that no flag explains. In a merge, it would bring back the keys that it marks.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub(crate) expects_deletions: bool,
 }
 
 /// Without `--delete-column` it is that of releases which lack the flag, so that their archives are recognised.
 impl fmt::Debug for Columns {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Columns { key_column, key_prefix, value_column, field_columns, ttl_column, expires_at_column, delete_column } = self;
+        let Columns { key_column, key_prefix, value_column, field_columns, ttl_column, expires_at_column, delete_column, .. } = self;
         let mut out = out.debug_struct("Columns");
         out.field("key_column", key_column).field("key_prefix", key_prefix).field("value_column", value_column);
         out.field("field_columns", field_columns).field("ttl_column", ttl_column).field("expires_at_column", expires_at_column);
@@ -138,6 +142,11 @@ impl Columns {
         self.key_column.as_deref().unwrap_or("key")
     }
 
+    /// Whether any flag is given.
+    pub fn has_flags(&self) -> bool {
+        *self != Columns { expects_deletions: self.expects_deletions, ..Columns::default() }
+    }
+
     /// Whether a flag says which columns are the value.
     pub(crate) fn chooses_values(&self) -> bool {
         self.value_column.is_some() || !self.field_columns.is_empty()
@@ -190,6 +199,9 @@ impl Columns {
             return Ok(used);
         }
         let others = names.others(&used);
+        if self.expects_deletions && self.delete_column.is_none() {
+            others.iter().try_for_each(|position| refuse_unnamed_deletions(names.all[*position]))?;
+        }
         let value = names.find(Role::Value, "value").filter(|value| others.contains(&value.position));
         match (value, &others[..]) {
             // A list of keys to delete.
@@ -211,6 +223,13 @@ impl Columns {
 fn fields(names: Names<'_>, positions: &[usize]) -> impl Iterator<Item = Used> {
     let name = move |position: usize| Bytes::copy_from_slice(names.all[position].as_bytes());
     positions.iter().map(move |position| Used { role: Role::Field, name: name(*position), position: *position })
+}
+
+fn refuse_unnamed_deletions(name: &str) -> Result<(), String> {
+    if !["delete", "deleted", "is_deleted", "tombstone"].iter().any(|usual| is_alike(name, usual)) {
+        return Ok(());
+    }
+    Err(format!("column {name:?} seems to mark deletions: name it with --delete-column, or load hashes with --field-columns"))
 }
 
 /// `key, value, ttl` hardly means a hash with the fields `value` and `ttl` that never expires.

@@ -205,7 +205,8 @@ pub(crate) fn check_unmarked_time(column: &[u8], cell: &Cell) -> Result<(), Stri
         Some(_) if is_small => named_unit(column, cell).map(drop),
         None if DOUBTFUL_UNIX_SECONDS.contains(&number) => Err(format!(
             "is {number}, which as seconds is in the 1970s: name the column with --ttl-column if it is a time to live; otherwise write a \
-             date such as 2030-01-31, or give its unit with --time-unit d, h, min or s"
+             date such as 2030-01-31, or give its unit with --time-unit d, h, min or s if it counts from 1970, which \
+             Excel's dates do not"
         )),
         _ => Ok(()),
     }

@@ -6,14 +6,14 @@
 //! ```
 //!
 //! - Several parts are written at once, each by a connection of its own. `_SUCCESS` comes last.
-//! - A key is in the files once and whole, or not at all if it expires meanwhile. One that cannot be read fails the export.
-//! - A part that is done is not written again by `--resume`.
+//! - A key is in the files once, or not at all if it expires meanwhile. One that cannot be read fails the export.
+//! - A part that is done is not written again by `--resume`, unless the source is another one.
 
 mod destination;
 mod spool;
 mod tables;
 
-use crate::{LoadError, workers};
+use crate::{LoadError, folder::EXPORT_MARKS, workers};
 use bytes::Bytes;
 use clap::{Args, ValueEnum, builder::Resettable};
 use destination::{Destination, Output};
@@ -48,8 +48,11 @@ use tokio::runtime::Runtime;
 /// About how many keys of the table a part covers by default.
 const PART_KEYS: u64 = 2_000_000;
 
-const PLAN: &str = "_export/plan.json";
-const SUCCESS: &str = "_SUCCESS";
+const PLAN: &str = EXPORT_MARKS.0;
+const SUCCESS: &str = EXPORT_MARKS.1;
+
+/// Maximum number of times that a key is read which changes meanwhile.
+const READS_MAX: usize = 3;
 
 /// What to export, and where to.
 #[derive(Args)]
@@ -76,7 +79,7 @@ pub struct Arguments {
     /// Number of parts that are written at once. Each takes about 150 MiB of memory.
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=256))]
     connections: u16,
-    /// Go on with an unfinished export in the folder, if there is one. The source must serve the same moment as before.
+    /// Go on with an unfinished export in the folder, if there is one. Its finished parts stay if they came from this very node or scratch copy.
     #[arg(long)]
     resume: bool,
     /// Folder with room for the largest collections, one for each connection. Default: the system's temporary folder.
@@ -109,8 +112,10 @@ struct Plan {
 }
 
 /// Written when all files of a part are.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct Receipt {
+    /// The store of the node that it was read from. Another scratch copy may serve another moment.
+    source: String,
     keys: u64,
     bytes: u64,
 }
@@ -118,6 +123,8 @@ struct Receipt {
 struct Export<'a> {
     arguments: &'a Arguments,
     source: Endpoint,
+    /// See [`Receipt::source`].
+    store: String,
     destination: Destination,
     plan: Plan,
     /// The number of keys of this attempt, and when it was last shown.
@@ -131,13 +138,14 @@ pub fn run(arguments: &Arguments) -> Result<String, LoadError> {
     let earlier = earlier_plan(&destination, arguments.resume)?;
     Spool::create(arguments.work_dir.as_deref())?;
     Server::await_start(&source, Duration::from_secs(arguments.startup_seconds));
-    let plan = Plan::new(arguments, &mut Server::connect(source.clone())?, earlier.as_ref())?;
+    let mut server = Server::connect(source.clone())?;
+    let (plan, store) = (Plan::new(arguments, &mut server, earlier.as_ref())?, server.fact("strata_store_id").to_owned());
     match earlier {
         None => destination.put(PLAN, &plan)?,
         Some(earlier) if earlier == plan => destination.remove_unfinished()?,
         Some(_) => return Err(destination.refuses("it holds an export of another table or with other options: choose another folder")),
     }
-    let export = Export { arguments, source, destination, plan, progress: Mutex::new((0, Timer::start())) };
+    let export = Export { arguments, source, store, destination, plan, progress: Mutex::new((0, Timer::start())) };
     let receipts = workers::run_all(arguments.connections.into(), export.plan.parts.into(), |part| export.part(part))?;
     export.destination.create(SUCCESS).and_then(Output::finish).map_err(|error| export.destination.fails(&error))?;
     let (keys, bytes) = receipts.iter().fold((0, 0), |(keys, bytes), receipt| (keys + receipt.keys, bytes + receipt.bytes));
@@ -148,8 +156,11 @@ pub fn run(arguments: &Arguments) -> Result<String, LoadError> {
 /// The plan of an export that is resumed; none in an empty folder. Any other folder is refused.
 fn earlier_plan(destination: &Destination, resumes: bool) -> Result<Option<Plan>, LoadError> {
     match (destination.get::<Plan>(PLAN)?, resumes) {
+        (Some(_), _) if destination.has(SUCCESS)? => Err(destination.refuses("it holds a finished export: choose another folder")),
         (Some(plan), true) => Ok(Some(plan)),
-        (Some(_), false) => Err(destination.refuses("it holds an export: choose another folder, or add --resume to finish that one")),
+        (Some(_), false) => {
+            Err(destination.refuses("it holds an unfinished export: choose another folder, or add --resume to finish that one"))
+        }
         (None, _) => match destination.any_file()? {
             Some(name) => Err(destination.refuses(&format!("it is not empty (it has {name}): choose another folder"))),
             None => Ok(None),
@@ -217,7 +228,7 @@ impl Export<'_> {
     fn part(&self, part: usize) -> Result<Receipt, LoadError> {
         let (name, selection) = (format!("part-{part:05}"), self.plan.selection(part));
         let receipt_name = format!("_export/{name}.json");
-        if let Some(receipt) = self.destination.get(&receipt_name)? {
+        if let Some(receipt) = self.destination.get::<Receipt>(&receipt_name)?.filter(|receipt| receipt.source == self.store) {
             return Ok(receipt);
         }
         let (mut server, failed) = (Server::connect(self.source.clone())?, |error: io::Error| self.destination.fails(&error));
@@ -241,23 +252,26 @@ impl Export<'_> {
                 Ok(())
             })
         })?;
-        let receipt = Receipt { keys, bytes: files.finish().map_err(failed)? };
+        let receipt = Receipt { source: self.store.clone(), keys, bytes: files.finish().map_err(failed)? };
         self.destination.put(&receipt_name, &receipt)?;
         Ok(receipt)
     }
 
     /// Writes a key, which is first read in pieces if it has no content. False if it is gone.
     fn write(&self, server: &mut Server, key: &Key, content: Option<Content>, files: &mut Files<'_>) -> strata_client::Result<bool> {
-        let (content, spool) = match content {
-            Some(content) => (content, None),
-            None => self.read_pieces(server, key)?,
-        };
+        let (mut content, mut spool) = (content, None);
+        for _ in 0..READS_MAX {
+            if content.as_ref().is_none_or(|content| matches!(content, Content::Unsupported(reason) if reason == values::CHANGES)) {
+                (content, spool) = self.read_pieces(server, key).map(|(last, spool)| (Some(last), spool))?;
+            }
+        }
+        let content = content.expect("it was read");
         let written = match (content, spool) {
             (Content::Absent, _) => return Ok(false),
             (Content::Unsupported(reason), _) => {
                 return Err(server
                     .endpoint
-                    .fails(format!("cannot return {key} ({reason}): repair it, and repeat the export with --resume")));
+                    .fails(format!("cannot return {key} ({reason}): remove the cause, and repeat the export with --resume")));
             }
             (Content::Present(value, expire_ms), None) => files.write(key, expire_ms, Outline::of(&value), [Ok(value)].into_iter()),
             (Content::Present(last, expire_ms), Some(spool)) => {

@@ -19,6 +19,12 @@ pub const ICEBERG_LOG: (&str, &str) = ("metadata", ".metadata.json");
 /// Why such a table is refused.
 pub const IS_TABLE: &str = "it is a Delta, Hudi, Iceberg or streaming table, not all of whose files count: export it as plain Parquet";
 
+/// The file with which an export begins, and the one with which it ends.
+pub const EXPORT_MARKS: (&str, &str) = ("_export/plan.json", "_SUCCESS");
+
+/// Why a folder with only the first of them is refused.
+pub const IS_UNFINISHED_EXPORT: &str = "it is a part of an export that has not ended: wait for _SUCCESS, or finish it with --resume";
+
 /// What a name in a folder stands for.
 pub enum Entry {
     /// A marker or a checksum.
@@ -66,7 +72,11 @@ fn add(path: &Path, partitions: Vec<Partition>, parts: &mut Vec<Part>) -> Result
     Ok(())
 }
 
+/// Refuses a folder whose files are not all its rows.
 fn refuse_table(folder: &Path) -> Result<(), LoadError> {
+    if folder.join(EXPORT_MARKS.0).exists() && !folder.join(EXPORT_MARKS.1).exists() {
+        return Err(refused(folder, IS_UNFINISHED_EXPORT));
+    }
     let mut metadata = fs::read_dir(folder.join(ICEBERG_LOG.0)).into_iter().flatten().flatten();
     let is_iceberg = metadata.any(|entry| entry.file_name().to_string_lossy().ends_with(ICEBERG_LOG.1));
     if is_iceberg || TABLE_LOGS.iter().any(|log| folder.join(log).exists()) { Err(refused(folder, IS_TABLE)) } else { Ok(()) }
@@ -116,6 +126,12 @@ mod tests {
         let table = tempfile::tempdir().expect("a folder");
         ["data", "metadata/v1.metadata.json"].iter().for_each(|name| fs::create_dir_all(table.path().join(name)).expect("a folder"));
         assert!(parts(&table.path().join("data")).expect_err("it is refused").to_string().contains("Iceberg"));
+    }
+
+    #[test]
+    fn an_export_counts_only_when_it_has_ended() {
+        assert!(parts_of(&["a/_export/plan.json", "a/part"]).expect_err("it is refused").contains("has not ended"));
+        assert_eq!(parts_of(&["a/_export/plan.json", "a/part", "a/_SUCCESS"]), Ok(vec!["part".to_owned()]));
     }
 
     #[test]

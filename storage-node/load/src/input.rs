@@ -159,7 +159,7 @@ impl Inputs<'_> {
                     Ok(fs::remove_file(&self.spool)?)
                 }
             },
-            Format::Rdb if self.table.columns != Default::default() => Err(failed(
+            Format::Rdb if self.table.columns.has_flags() => Err(failed(
                 part,
                 "it is an RDB file, which has no columns: leave out --key-prefix and the flags that name columns".to_owned(),
             )),

@@ -45,7 +45,7 @@ impl Seen {
     /// After the last row: refuses a flag that names a column which no row had.
     pub fn finish(&self, columns: &Columns) -> Result<(), String> {
         match columns.nullable().find(|(_, name)| self.has_rows && !self.named.contains(*name)) {
-            Some((flag, name)) => Err(format!("no row has the column {name:?}: correct {flag}")),
+            Some((flag, name)) => Err(format!("no row has the column {name:?}: correct {flag}, leave it out, or write the column's nulls")),
             None => Ok(()),
         }
     }

@@ -29,6 +29,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// What Parquet files begin with.
 pub const MAGIC: &[u8] = b"PAR1";
 
+/// How the name of the schema begins in the files of an export. Their rows are elements, so each would replace the one before it.
+pub const EXPORT_SCHEMA: &str = "strata_export_";
+
 /// Values of each column that are decoded at once. Few, since one may have megabytes.
 const BATCH_ROWS: usize = 128;
 
@@ -64,6 +67,9 @@ impl<'a> Rows<'a> {
             (guarded(|| SerializedFileReader::new_with_options(file, options))?, groups.map(|groups| groups.file_rows));
         let metadata = reader.metadata().file_metadata();
         let schema = metadata.schema_descr_ptr();
+        if schema.name().starts_with(EXPORT_SCHEMA) {
+            return Err("it is from a Parquet export, whose rows are not whole keys: export with --format rdb to load it again".to_owned());
+        }
         let stored = schema.root_schema().get_fields();
         let mut all: Vec<&str> = stored.iter().map(|field| field.name()).collect();
         let partitions = table.partitions_beside(&all);

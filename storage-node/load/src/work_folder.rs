@@ -101,8 +101,8 @@ fn clean_up(folder: &Path, tell: &mut dyn FnMut(&str)) {
     let name = folder.display();
     match owner {
         Ok(owner) if text == expected && owner.try_lock().is_ok() => match remove(folder) {
-            Ok(()) => tell(&format!("removed {name}, which a killed build had left")),
-            Err(error) => tell(&format!("cannot remove all of {name}, which a killed build had left: {error}")),
+            Ok(()) => tell(&format!("removed {name}, which a killed run had left")),
+            Err(error) => tell(&format!("cannot remove all of {name}, which a killed run had left: {error}")),
         },
         // Its build is running.
         Ok(_) if text == expected => {}
@@ -160,7 +160,7 @@ mod tests {
         let parent = tempfile::tempdir().expect("a folder");
         let running = WorkFolder::new(parent.path(), 1, &mut |_| {}).expect("the folder can be used");
         let (rows, left) = (running.folder("rows").expect("a folder"), killed(parent.path(), 2));
-        assert_eq!(build(parent.path()), format!("removed {}, which a killed build had left", left.display()));
+        assert_eq!(build(parent.path()), format!("removed {}, which a killed run had left", left.display()));
         assert!(rows.exists());
         drop(running);
         assert_eq!(fs::read_dir(parent.path()).expect("it is there").count(), 0);

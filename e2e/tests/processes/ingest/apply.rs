@@ -30,6 +30,9 @@ fn files_of_all_types_are_merged_into_a_live_table() -> Result<(), Failure> {
         run(scene, &apply(scene, &format!("{dump} @/bad.csv")), 1, &["bad.csv: line 3"]).await?;
         run(scene, &apply(scene, &format!("{dump} --dry-run")), 0, &[&format!("{VARIED_KEYS} keys would be written")]).await?;
         run(scene, &apply(scene, &format!("{dump} --to-table features")), 1, &["the table default, and not features"]).await?;
+        write(scene, "marked.csv", "key,value,Is Deleted\nstays,,true\n")?;
+        run(scene, &apply(scene, "@/marked.csv"), 1, &["name it with --delete-column"]).await?;
+        run(scene, &apply(scene, &dump).replace("redis://", "redis://nobody@"), 1, &["refuses the login", "TARGET_PASSWORD"]).await?;
         expect(&mut ours, "DBSIZE", 5).await?;
         let spared = format!("{} keys written, 0 deleted, 4 spared", VARIED_KEYS - 4);
         run(scene, &apply(scene, &format!("{dump} --only-new")), 0, &[&spared, "the state before this merge"]).await?;
@@ -57,7 +60,13 @@ fn a_locked_key_is_waited_for_and_then_keeps_its_value() -> Result<(), Failure> 
         write(scene, "rows.jsonl", &format!("{small}{{\"key\": \"big\", \"hash\": {{{}}}}}\n", fields.join(",")))?;
         ours.run("SET {t}b old; SET big old").await?;
         let tokens: [String; 2] = [ours.get("LOCK {t}b me 600000").await?, ours.get("LOCK big me 600000").await?];
-        run(scene, &apply(scene, "@/rows.jsonl --patience-seconds 3"), 1, &["LOCKED", "2 keys written, 0 deleted, 2 left out"]).await?;
+        run(
+            scene,
+            &apply(scene, "@/rows.jsonl --patience-seconds 3"),
+            1,
+            &["\"{t}b\" is left as it is", "LOCKED", "2 keys written, 0 deleted, 2 left out"],
+        )
+        .await?;
         expect(&mut ours, "MGET {t}a {t}b {t}c big", ["new", "old", "new", "old"].map(str::to_owned)).await?;
         expect(&mut ours, "DBSIZE", 4).await?;
 

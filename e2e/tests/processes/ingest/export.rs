@@ -2,7 +2,7 @@
 
 use super::{Tool, VARIED_KEYS, exists, expect, found, play_with_redis, run, store_flags, url, write_varied};
 use crate::{
-    follow::servers::{Client, LIBRARY, Redis, SOON, hold_the_same},
+    follow::servers::{Client, LIBRARY, Redis, SOON, hold_the_same, write},
     standalone_bucket::bucket,
 };
 use parquet::file::reader::SerializedFileReader;
@@ -45,15 +45,19 @@ fn all_types_come_out_as_parquet_and_as_rdb() -> Result<(), Failure> {
         let mut redis = Redis::start(scene.cluster.folder(), ports.take(), &file).await?;
         hold_the_same(&[port], redis.port).await?;
         expect(&mut redis.client, "FCALL answer 0", 42).await?;
-        run(scene, &export(scene, "@/rdb --format rdb"), 1, &["add --resume"]).await?;
-        run(scene, &export(scene, "@/rdb --resume"), 1, &["other options"]).await?;
+        run(scene, &export(scene, "@/rdb --format rdb --resume"), 1, &["holds a finished export"]).await?;
         run(scene, &export(scene, "@"), 1, &["is not empty"]).await?;
         run(scene, &format!("strata-load export --from {} @/redis", url(redis.port)), 1, &["redis-cli --rdb"]).await?;
 
         ours.run("HPEXPIREAT big:h 4102444800000 FIELDS 1 1400").await?;
         let folder = format!("s3://{BUCKET}/exports/today");
         run(scene, &export(scene, &format!("{folder} --format rdb --parts 3 {}", store_flags(ground))), 0, &[&all]).await?;
-        run(scene, &format!("strata-load build {} --work-dir @ {folder}", bucket(ground, "--path loads/again")), 0, &[&all]).await?;
+        let build = format!("strata-load build {} --work-dir @ {folder}", bucket(ground, "--path loads/again"));
+        ground.store.remove("exports/today/_SUCCESS")?;
+        run(scene, &build, 1, &["has not ended"]).await?;
+        run(scene, &format!("{build}/part-00000.rdb"), 1, &["has not ended"]).await?;
+        run(scene, &export(scene, &format!("{folder} --format rdb --resume {}", store_flags(ground))), 0, &[&all]).await?;
+        run(scene, &build, 0, &[&all]).await?;
         let rebuilt = StandaloneNode::start(&scene.cluster.folder().join("rebuilt"), &bucket(ground, "--from loads/again")).await?;
         hold_the_same(&[port], rebuilt.port).await?;
         expect(&mut Client::connect(rebuilt.port).await?, "HPEXPIRETIME big:h FIELDS 2 1400 1", [4_102_444_800_000_i64, -1]).await?;
@@ -71,6 +75,7 @@ fn all_types_come_out_as_parquet_and_as_rdb() -> Result<(), Failure> {
             let is_right = rows.len() == count && examples.iter().all(|example| rows.iter().any(|row| row == example));
             Failure::unless(is_right, || format!("{kind} has {} rows, such as {:.900}", rows.len(), rows.join(" ")))?;
         }
+        run(scene, &format!("strata-load apply --work-dir @ --to {} @/tables", url(port)), 1, &["--format rdb to load it again"]).await?;
         run(scene, &export(scene, "@/lists --prefix big:l"), 0, &["1 keys in"]).await?;
         let list = rows(&scene.cluster.folder().join("lists/list"))?;
         let is_in_order = list.iter().enumerate().all(|(nth, row)| row.ends_with(&format!("|{nth}|{nth}")));
@@ -96,6 +101,8 @@ fn an_export_repeats_no_key_after_a_kill_or_a_restart_of_its_source() -> Result<
         drop(killed);
         Failure::unless(!exists(&folder.join("_SUCCESS")), || "the export ended before it was killed".to_owned())?;
 
+        run(scene, &export(scene, "@/out"), 1, &["add --resume"]).await?;
+        run(scene, &export(scene, "@/out --resume --format rdb"), 1, &["other options"]).await?;
         ours.run("SET {b} second").await?;
         let mut resumed = Tool::start(scene, &line)?;
         resumed.says("part 2 of 2 is at").await?;
@@ -107,5 +114,23 @@ fn an_export_repeats_no_key_after_a_kill_or_a_restart_of_its_source() -> Result<
         Failure::unless(is_exact && exists(&folder.join("_SUCCESS")), || {
             format!("{} rows, {} of them distinct", rows.len(), distinct.len())
         })
+    })
+}
+
+#[test]
+fn a_list_that_changes_fails_an_export_and_another_source_begins_it_anew() -> Result<(), Failure> {
+    play_archived("a_list_that_changes_fails_an_export_and_another_source_begins_it_anew", Options::one_node(1), async |scene, _| {
+        let mut ours = found(scene).await?;
+        ours.repeat(1_500, &format!("RPUSH {{a}}queue #{}", "p".repeat(6_000))).await?;
+        ours.run("SET {b} first").await?;
+        let line = export(scene, "@/out --parts 2 --connections 1 --resume");
+        let rotating = write(&[scene.cluster.ports(0).plain], vec!["LMOVE {a}queue {a}queue LEFT RIGHT"], 1, scene.seed).await?;
+        run(scene, &line, 1, &["it changes while it is read"]).await?;
+        drop(rotating);
+        let other = StandaloneNode::start(&scene.cluster.folder().join("other"), "").await?;
+        Client::connect(other.port).await?.run("SET {b} second").await?;
+        run(scene, &line.replace(&url(scene.cluster.ports(0).plain), &url(other.port)), 0, &["1 keys in 2 parts"]).await?;
+        let rows = rows(&scene.cluster.folder().join("out/string"))?;
+        Failure::unless(rows == ["0|{b}|null|second"], || format!("the export has {rows:?}"))
     })
 }

@@ -6,6 +6,7 @@ use crate::{
     follow::servers::{Client, hold_the_same},
     standalone_bucket::bucket,
 };
+use strata_base::SlotRange;
 use strata_e2e::{
     failure::Failure,
     harness::{process::Options, standalone::StandaloneNode},
@@ -81,5 +82,25 @@ fn a_key_that_the_source_cannot_read_is_neither_deleted_nor_changed() -> Result<
         segments.iter().zip(saved).try_for_each(|(key, bytes)| ground.store.write(key, &bytes))?;
         run(scene, &line.replace("seconds 2", "seconds 60"), 0, &["1 keys written"]).await?;
         expect(&mut live, &format!("MGET {prefix} {prefix}x"), [Some(crate::cold_rows::value(7)), None]).await
+    })
+}
+
+#[test]
+fn a_merge_checks_both_tables_and_succeeds_only_when_it_is_archived() -> Result<(), Failure> {
+    play_archived("a_merge_checks_both_tables_and_succeeds_only_when_it_is_archived", Options::one_node(1), async |scene, ground| {
+        let (mut live, to) = (found(scene).await?, scene.cluster.ports(0).plain);
+        scene.cluster.serve_table(&mut scene.cluster.catalog().await, "features", SlotRange::split_evenly(1)).await?;
+        live.run("SET stays 1").await?;
+        Client::connect(to).await?.run("AUTH features secret; SET feature 1; WAITARCHIVED 60000").await?;
+        let source = scratch_copy(scene, ground, "copy", "--table features").await?;
+        run(scene, &merge(source.port, to, "--all-keys --delete-others"), 1, &["shows the table features, and not default"]).await?;
+        let line = merge(source.port, to, "--all-keys --from-table features --patience-seconds 1");
+        ground.store.stop();
+        for _ in 0..2 {
+            run(scene, &line, 1, &["its archive does not get the writes"]).await?;
+        }
+        ground.store.resume().await?;
+        run(scene, &line.replace("seconds 1", "seconds 120"), 0, &["0 keys written"]).await?;
+        expect(&mut live, "MGET stays feature", [1, 1]).await
     })
 }

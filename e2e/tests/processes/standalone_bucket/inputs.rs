@@ -133,7 +133,7 @@ fn a_build_removes_what_a_killed_one_left_and_nothing_else() -> Result<(), Failu
         let id = fs::read_to_string(&key).map_err(Failure::of("read the key"))?;
         fs::write(&key, format!("\u{feff}{}\r\n", id.trim())).map_err(Failure::of("write the key"))?;
         let build = start(ground, &work, &format!("--path loads/a {}", work.display()))?;
-        ends(build, 0, &["a killed build had left", ": 1 keys", "\"a\"  string \"x\"  does not expire"]).await?;
+        ends(build, 0, &["a killed run had left", ": 1 keys", "\"a\"  string \"x\"  does not expire"]).await?;
         Failure::unless(entries().len() == 1 && mine.is_file(), || format!("only the input should be left, and there is {:?}", entries()))
     })
 }

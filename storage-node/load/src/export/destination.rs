@@ -40,9 +40,9 @@ impl Destination {
             }
             None if name == "-" => Err(refused("an export has several files: name a folder")),
             None if !flags.is_empty() => Err(refused("flags for a bucket are given, but this is a folder: write s3://BUCKET/KEY")),
-            None => {
-                fs::create_dir_all(folder).map(|()| Destination::Folder(folder.to_owned())).map_err(|error| refused(&error.to_string()))
-            }
+            None => fs::create_dir_all(folder)
+                .map(|()| Destination::Folder(folder.to_owned()))
+                .map_err(|error| refused(&format!("{error}: name a new or empty folder"))),
         }
     }
 
@@ -80,11 +80,15 @@ impl Destination {
         Ok(())
     }
 
+    pub fn has(&self, name: &str) -> Result<bool, LoadError> {
+        self.read(name).map(|bytes| bytes.is_some())
+    }
+
     pub fn remove(&self, name: &str) -> io::Result<()> {
         match self {
             Destination::Folder(folder) => absent_is_fine(fs::remove_file(folder.join(name))),
             Destination::Bucket(store, prefix) => {
-                // Credentials that may only write suffice, unless there is something to remove.
+                // The right to delete is needed only if there is something to remove.
                 let key = format!("{prefix}{name}");
                 match store.wait(Request::Head { key: key.clone() }) {
                     Err(error) if error.is_not_found() => Ok(()),
@@ -114,14 +118,18 @@ impl Destination {
 
     /// Reads one; none if it does not exist.
     pub fn get<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, LoadError> {
+        let document = self.read(name)?.map(|bytes| serde_json::from_slice(&bytes)).transpose();
+        document.map_err(|error| self.refuses(&format!("cannot read {name} ({error}): choose another folder")))
+    }
+
+    fn read(&self, name: &str) -> Result<Option<Vec<u8>>, LoadError> {
         let bytes = match self {
             Destination::Folder(folder) => absent_is_fine(fs::read(folder.join(name)).map(Some)),
             Destination::Bucket(store, prefix) => {
                 store.runtime.block_on(store.get(&format!("{prefix}{name}"))).map(|bytes| bytes.map(Vec::from)).map_err(io::Error::other)
             }
         };
-        let document = bytes.and_then(|bytes| Ok(bytes.map(|bytes| serde_json::from_slice(&bytes)).transpose()?));
-        document.map_err(|error| self.refuses(&format!("cannot read {name}: {error}")))
+        bytes.map_err(|error| self.refuses(&format!("{error}: check the folder or bucket, and the right to read {name} in it")))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Keys as Parquet: a folder for each type, with a row for each string or element.
 
 use super::destination::{Destination, Output};
+use crate::parquet::EXPORT_SCHEMA;
 use bytes::Bytes;
 use parquet::{
     basic::{Compression, ZstdLevel},
@@ -153,7 +154,7 @@ impl<'a> Tables<'a> {
 
 fn open(output: Output, kind: usize) -> parquet::errors::Result<SerializedFileWriter<Output>> {
     let (name, columns) = TYPES[kind];
-    let schema = parse_message_type(&format!("message {name} {{ {COMMON} {columns} }}"))?;
+    let schema = parse_message_type(&format!("message {EXPORT_SCHEMA}{name} {{ {COMMON} {columns} }}"))?;
     let properties = WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
     // Strings have a key each, and values seldom repeat.
     let properties = properties.set_column_dictionary_enabled("key".into(), kind > 0).set_column_dictionary_enabled("value".into(), false);
