@@ -2,7 +2,8 @@
 #
 #   for step in plan sort build finish; do
 #     kubectl apply --filename build-in-tasks.yaml --selector step=$step
-#     kubectl wait job/load-$step --for condition=Complete --timeout 24h || break
+#     kubectl wait job/load-$step --for "jsonpath={.status.conditions[0].status}=True" --timeout 24h
+#     kubectl wait job/load-$step --for condition=Complete --timeout 1m || break
 #   done
 #
 # The completions of load-sort are the --tasks of the plan, and those of load-build are its --shards.
