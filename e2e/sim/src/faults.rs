@@ -193,7 +193,7 @@ fn set_clocks(cluster: &mut Cluster, millis: &[i64]) -> bool {
     has_changed
 }
 
-pub(crate) fn mend_clocks(cluster: &mut Cluster) -> bool {
+fn mend_clocks(cluster: &mut Cluster) -> bool {
     let was_wrong = cluster.nodes.iter().any(|node| node.skew_ms != 0);
     cluster.nodes.iter_mut().for_each(|node| node.skew_ms = 0);
     was_wrong

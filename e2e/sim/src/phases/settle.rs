@@ -2,7 +2,6 @@
 
 use crate::{
     checkers::convergence,
-    faults::mend_clocks,
     limits::{ARCHIVED_BOUND, CONVERGED_BOUND, FOUNDED_BOUND, ROLLED_OUT_BOUND, SERVING_BOUND, STREAMS_BOUND},
     simulation::Simulation,
     violation::{Check, Violation, must_live},
@@ -10,7 +9,6 @@ use crate::{
 };
 use strata_base::FeatureLevel;
 use strata_e2e::history::Call;
-use strata_node_api::SplitWork;
 
 /// Since when the cluster has to serve: since everything was mended, or since operators have founded it after that.
 pub(super) fn founded_since(sim: &mut Simulation, mended: u64) -> Result<u64, Violation> {
@@ -93,22 +91,11 @@ pub(super) fn is_archived(sim: &Simulation) -> Result<(), String> {
     convergence::is_archived(&sim.cluster)
 }
 
-/// While clocks that were set back keep the cluster's time still, no deleted payload is reclaimed. Its slabs then keep a split's child from
-/// giving up its parent's segments.
-fn split_waits_for_clocks(sim: &Simulation) -> bool {
-    let mut shards = sim.cluster.reports().into_iter().flat_map(|report| report.shards);
-    sim.cluster.nodes.iter().any(|node| node.skew_ms < 0) && shards.any(|shard| shard.split_work == Some(SplitWork::CopyingColdValues))
-}
-
 /// Waits until the cluster has converged, and then until everything is archived.
 pub(super) fn converge(sim: &mut Simulation, since: u64) -> Result<(), Violation> {
     let since = roll_out(sim, since)?;
-    let has_converged = |sim: &Simulation| convergence::is_contested(&sim.cx, &sim.cluster) || is_converged(sim).is_ok();
-    let mut converged = sim.run_until(since + CONVERGED_BOUND, has_converged)?;
-    if !converged && split_waits_for_clocks(sim) {
-        mend_clocks(&mut sim.cluster);
-        converged = sim.run_until(sim.cx.now() + CONVERGED_BOUND, has_converged)?;
-    }
+    let converged =
+        sim.run_until(since + CONVERGED_BOUND, |sim| convergence::is_contested(&sim.cx, &sim.cluster) || is_converged(sim).is_ok())?;
     must_live(converged, || format!("everything is mended, and: {:?}", is_converged(sim)))?;
     let is_at_rest = |sim: &Simulation| is_converged(sim).and_then(|()| is_archived(sim));
     let archived = sim.run_until(sim.cx.now() + ARCHIVED_BOUND, |sim| is_at_rest(sim).is_ok())?;

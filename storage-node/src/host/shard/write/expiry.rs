@@ -12,6 +12,7 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
+use strata_archive::limits::CLOCK_ERROR_MS;
 use strata_engine::tablet::{TabletChange, TabletFamily};
 use strata_kv::{
     Effect, Family,
@@ -37,9 +38,16 @@ pub(crate) struct Expiry {
     owed_records: usize,
     /// The log index of the last step.
     last_index: u64,
+    /// The earliest Unix time of a step, in milliseconds. It is 0 unless the HLC stands still, far ahead of the clock.
+    floor_ms: u64,
 }
 
 impl Expiry {
+    /// The Unix time of a step, given that of the clock.
+    pub(super) fn step_ms(&self, now_ms: u64) -> u64 {
+        now_ms.max(self.floor_ms)
+    }
+
     /// Starts from the beginning of the index again, because proposed steps may be lost.
     pub(super) fn rewind(&mut self) {
         (self.cursor, self.split_cursor, self.last_index) = (Bytes::new(), Bytes::new(), 0);
@@ -90,8 +98,14 @@ pub(crate) fn expiry_steps_per_shard<'a, T: 'a>(replicas: impl Iterator<Item = &
 impl<T> Replica<T> {
     /// At each tick.
     pub(crate) fn tick_expiry(&mut self, cx: &LoopContext<'_, T>, steps: usize) {
-        self.writes.expiry.steps_left = steps;
-        self.writes.expiry.is_active |= cx.env.tick >= self.writes.expiry.next_look_tick;
+        let (hlc_ms, expiry) = (self.writes.hlc.millis(), &mut self.writes.expiry);
+        expiry.steps_left = steps;
+        if !expiry.is_active && cx.env.tick >= expiry.next_look_tick {
+            // A payload is due when the millisecond of its deletion has passed. After clocks were set back, that may take hours. So each look
+            // may end one millisecond, which is far slower than real time.
+            expiry.floor_ms = if hlc_ms > cx.env.now_ms + CLOCK_ERROR_MS { hlc_ms + 1 } else { 0 };
+            expiry.is_active = true;
+        }
     }
 
     /// Whether anything expires before a Unix time. Also true while the index is being read from the disk.
@@ -123,7 +137,7 @@ impl<T> Replica<T> {
                     // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
                     self.writes.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.writes.hlc.millis().to_be_bytes()));
                 }
-                step.next_due_ms.is_some_and(|due_ms| due_ms <= cx.env.now_ms)
+                step.next_due_ms.is_some_and(|due_ms| due_ms <= self.writes.expiry.step_ms(cx.env.now_ms))
             }
             None if self.writes.prefetches.is_running(Purpose::Expiry) => {
                 self.writes.expiry.charge(limits::EXPIRY_STEP_RECORDS);

@@ -117,8 +117,11 @@ impl<T> Replica<T> {
         }
         let unpinned = self.without_pinned(cx, step);
         let (step, reader) = (unpinned.as_ref().unwrap_or(step), self.writes.prefetches.reader(purpose, &*tablet));
-        let lead_ms = if let Maintenance::Stream { lead_ms, .. } = step { *lead_ms } else { 0 };
-        let hlc = self.writes.hlc.next(cx.env.now_ms + lead_ms);
+        let hlc = self.writes.hlc.next(match step {
+            Maintenance::Stream { lead_ms, .. } => cx.env.now_ms + lead_ms,
+            Maintenance::Due(_) => self.writes.expiry.step_ms(cx.env.now_ms),
+            _ => cx.env.now_ms,
+        });
         let round = self.writes.overlay.begin_round();
         let facts = Facts { notifications: cx.shared.notifications, is_nearly_full: cx.node.is_nearly_full(), ..cx.facts(self, 0) };
         let mut view = View::with_facts(&reader, &mut self.writes.overlay, hlc, facts).with_holds(self.writes.holds.table());

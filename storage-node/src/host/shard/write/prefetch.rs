@@ -239,8 +239,8 @@ impl<T> LoopContext<'_, T> {
         };
         replica.writes.prefetches.0.insert(purpose, prefetch);
 
-        let lookahead_ms = if purpose == Purpose::Expiry { limits::EXPIRY_LOOKAHEAD_MILLIS } else { 0 };
-        let hlc = replica.writes.hlc.next(self.env.now_ms + lookahead_ms);
+        let expiry_ms = replica.writes.expiry.step_ms(self.env.now_ms + limits::EXPIRY_LOOKAHEAD_MILLIS);
+        let hlc = replica.writes.hlc.next(if purpose == Purpose::Expiry { expiry_ms } else { self.env.now_ms });
         let facts = if purpose == Purpose::Commands { self.facts_on_loop(replica, 0) } else { self.facts(replica, 0) };
         let bytes_max = self.prefetch_bytes() / jobs.len();
         for reads in jobs {

@@ -217,6 +217,33 @@ fn a_key_that_is_rewritten_between_two_expiry_steps_of_one_prefetch_stays() {
 }
 
 #[test]
+fn deleted_payloads_are_reclaimed_while_the_hlc_stands_ahead_of_the_clock() {
+    const AHEAD_MS: u64 = 3_600_000;
+    let mut leader = Leader::new();
+    let replica = leader.host.first_loop_mut().replicas.get_mut(&SHARD).expect("it has the shard");
+    replica.writes.raise_hlc(strata_base::Hlc::from_millis(AHEAD_MS));
+    leader.run((0..3_000).map(|number| format!("SADD set{} member{number}", number % 3)));
+    leader.run(["SET brief v PX 5".to_owned(), "UNLINK set0 set1 set2".to_owned()]);
+    leader.tablet().flush().expect("it flushes");
+    let rows = |leader: &Leader| {
+        let mut rows = 0;
+        let mut count = |_: &[u8], _: &[u8]| {
+            rows += 1;
+            std::ops::ControlFlow::Continue(())
+        };
+        leader.tablet().scan(TabletFamily::Data, &[], &[0xff], &mut count).expect("it is readable");
+        rows
+    };
+    assert!(rows(&leader) >= 3_000);
+    for _ in 0..10 * limits::EXPIRY_TICKS {
+        leader.tick();
+        leader.finish_prefetches();
+    }
+    assert_eq!(rows(&leader), 0);
+    assert_eq!(leader.run(["PTTL brief".to_owned()]), [Reply::Integer(4)], "only the millisecond of the deletion has ended");
+}
+
+#[test]
 fn a_backlog_of_uncached_keys_expires_at_the_base_rate() {
     const KEYS: u64 = 10_000;
     let mut leader = Leader::new();
