@@ -77,8 +77,8 @@ pub const GROUP_KEYS_MAX: usize = 128;
 /// Maximum size of a string that shares an MSET with others, in bytes.
 pub const GROUPED_BYTES_MAX: usize = 4 << 10;
 
-/// A merge with a rate sends so many pipelines a second, at least.
-pub const BATCHES_PER_SECOND_MIN: u64 = 200;
+/// A merge with a rate sends so many pipelines a second, if the target answers that fast.
+pub const BATCHES_PER_SECOND: u64 = 200;
 
 /// Maximum time between two WAITARCHIVED of a merge that writes.
 pub const UNCONFIRMED_MAX: Duration = Duration::from_secs(10);

@@ -18,7 +18,7 @@ use crate::{
     endpoint::Endpoint,
     key::{Content, Key},
     limits::{
-        BATCH_BYTES_MAX, BATCH_MAX, BATCHES_PER_SECOND_MIN, EXAMPLES_MAX, RESTARTS_MAX, RETRY, SKEW_MILLIS_MAX, UNCONFIRMED_BYTES_MAX,
+        BATCH_BYTES_MAX, BATCH_MAX, BATCHES_PER_SECOND, EXAMPLES_MAX, RESTARTS_MAX, RETRY, SKEW_MILLIS_MAX, UNCONFIRMED_BYTES_MAX,
         UNCONFIRMED_MAX, WAIT_ARCHIVED_MILLIS,
     },
     output::{Tally, log, say},
@@ -92,6 +92,8 @@ pub struct Merger {
     last: Option<Key>,
     /// Runs from the first write on, and the time by it at which the rate allows the next one.
     pace: Option<(Timer, Duration)>,
+    /// How long the last pipeline took.
+    round_trip: Duration,
     unconfirmed: Unconfirmed,
 }
 
@@ -125,8 +127,8 @@ impl Merger {
                 reply => server.understood("WAITARCHIVED", reply.number()).map(|_| true)?,
             };
         let (now_ms, batch, unconfirmed) = (server.now_ms()?, Batch::new(&server, options.only_new), Unconfirmed::new(&server));
-        let (counts, left_out, confirmed, last, pace) = Default::default();
-        Ok(Merger { server, counts, left_out, confirmed, options, has_archive, now_ms, batch, last, pace, unconfirmed })
+        let (counts, left_out, confirmed, last, pace, round_trip) = Default::default();
+        Ok(Merger { server, counts, left_out, confirmed, options, has_archive, now_ms, batch, last, pace, round_trip, unconfirmed })
     }
 
     /// Makes a key hold its content, by [`Merger::finish`] at the latest. A value that has expired deletes the key.
@@ -147,8 +149,7 @@ impl Merger {
             _ => self.batch.delete(&key),
         }
         self.last = Some(key);
-        let keys_max = self.options.rate.map_or(u64::MAX, |rate| rate.get() / BATCHES_PER_SECOND_MIN).clamp(1, BATCH_MAX as u64);
-        if self.batch.keys >= keys_max || self.batch.bytes >= BATCH_BYTES_MAX {
+        if self.batch.keys >= batch_keys(self.options.rate, self.round_trip) || self.batch.bytes >= BATCH_BYTES_MAX {
             self.flush()?;
         }
         let is_due = self.unconfirmed.bytes >= UNCONFIRMED_BYTES_MAX || self.unconfirmed.since.elapsed() >= UNCONFIRMED_MAX;
@@ -238,8 +239,10 @@ impl Merger {
             return Ok(());
         }
         self.wait_for_turn(self.batch.keys)?;
-        let requests = self.batch.take();
-        self.write_commands(requests)
+        let (requests, timer) = (self.batch.take(), Timer::start());
+        self.write_commands(requests)?;
+        self.round_trip = timer.elapsed();
+        Ok(())
     }
 
     /// Waits as the rate demands. Before the first write, it names a moment that lies before that write by the clocks of all nodes.
@@ -375,8 +378,26 @@ impl Merger {
     }
 }
 
+/// The keys of one pipeline: few, so that clients wait little behind it, but enough to reach the rate although each waits for the one before.
+fn batch_keys(rate: Option<NonZeroU64>, round_trip: Duration) -> u64 {
+    let millis = (round_trip.min(RETRY).as_millis() as u64).max(1_000 / BATCHES_PER_SECOND);
+    rate.map_or(u64::MAX, |rate| rate.get().saturating_mul(millis).div_ceil(1_000)).min(BATCH_MAX as u64)
+}
+
 /// Why a key is left out.
 fn refusal(reply: &Reply) -> String {
     // What follows a comma may repeat the arguments.
     format!("the target answers {}", reply.error().and_then(|error| error.split(',').next()).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_target_gets_longer_pipelines_and_a_stall_no_burst() {
+        let keys = |millis| batch_keys(NonZeroU64::new(200), Duration::from_millis(millis));
+        assert_eq!([0, 50, 60_000].map(keys), [1, 10, 40]);
+        assert_eq!(batch_keys(None, Duration::ZERO), BATCH_MAX as u64);
+    }
 }

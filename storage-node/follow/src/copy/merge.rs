@@ -186,6 +186,14 @@ impl Pass {
         }
     }
 
+    /// At a low rate, one page of a scan takes long.
+    fn put(&mut self, key: Key, content: Content) -> Result<()> {
+        if self.progress.every(PROGRESS) {
+            log(format!("{} keys written, {} deleted so far", self.merger.counts.written, self.merger.counts.deleted));
+        }
+        self.merger.put(key, content)
+    }
+
     /// A key whose existence is in doubt is among them: its write decides.
     fn absent_on_target(&mut self, keys: &[Key]) -> Result<Vec<Key>> {
         let (addressable, mut absent): (Vec<Key>, Vec<Key>) = keys.iter().cloned().partition(Key::is_addressable);
@@ -220,7 +228,7 @@ impl Pass {
             }
             Ok(())
         })?;
-        differing.into_iter().try_for_each(|(key, content)| self.merger.put(key, content))
+        differing.into_iter().try_for_each(|(key, content)| self.put(key, content))
     }
 
     /// A key that DUMP has not returned: a large one, or one that cannot be read at all.
@@ -242,7 +250,7 @@ impl Pass {
                 // Without a reply, the source has no key in that database.
                 None | Some(Reply::Integer(0)) => {
                     self.differences.deleted += 1;
-                    self.merger.put(key.clone(), Content::Absent)?;
+                    self.put(key.clone(), Content::Absent)?;
                 }
                 Some(Reply::Integer(_)) => {}
                 Some(failed) => {
