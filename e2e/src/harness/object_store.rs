@@ -5,7 +5,7 @@ mod requests;
 
 use super::{child::Ward, ports::Ports, wait};
 use crate::{failure::Failure, place::home};
-use requests::Requests;
+pub use requests::Requests;
 use rustix::process::Signal;
 use std::{
     collections::BTreeMap,
@@ -27,10 +27,10 @@ const INNER_PORTS: usize = 7;
 pub const BUCKET: &str = "archive";
 
 /// Who may ask.
-const ACCESS_KEY_ID: &str = "strata-test";
+pub(super) const ACCESS_KEY_ID: &str = "strata-test";
 
 /// Not secret at all: the server listens on the loopback, and its data goes with the test.
-const SECRET_ACCESS_KEY: &str = "a-secret-of-no-value";
+pub(super) const SECRET_ACCESS_KEY: &str = "a-secret-of-no-value";
 
 /// A server over a folder of its own. Dropping it ends it, and removes what it held.
 pub struct ObjectStore {

@@ -5,7 +5,10 @@ use redis::Value;
 use std::{fs, sync::Arc};
 use strata_e2e::{
     failure::Failure,
-    harness::kubernetes::{install::image, manifest::archived},
+    harness::{
+        kubernetes::{install::image, manifest::archived},
+        object_store::{BUCKET, Requests},
+    },
     place::repository,
     workload::client::{Door, RedisClient},
 };
@@ -64,18 +67,16 @@ async fn until_complete(world: &World, job: &str) -> Result<String, Failure> {
 
 /// Applies the example as its comment says, with fewer tasks and with the rows in the lab's bucket. Returns the log of the last step.
 async fn build_in_tasks(world: &World, endpoint: &str) -> Result<String, Failure> {
-    let folder = world.folder.join("s3/strata/rows");
+    fs::create_dir_all(world.folder.join("s3").join(BUCKET)).map_err(Failure::of("make a bucket for the rows"))?;
     for part in 0..3 {
         let rows: String = (part..ROWS).step_by(3).map(|row| format!("row:{row},{row}\n")).collect();
-        let written =
-            fs::create_dir_all(&folder).and_then(|()| fs::write(folder.join(format!("{part}.csv")), format!("key,value\n{rows}")));
-        written.map_err(Failure::of("write rows into the bucket"))?;
+        Requests(endpoint.to_owned()).put(&format!("rows/{part}.csv"), format!("key,value\n{rows}").as_bytes())?;
     }
     let example = fs::read_to_string(repository().join("crds/examples/build-in-tasks.yaml")).map_err(Failure::of("read the example"))?;
     let edits = [
         ("https://s3.example.com", endpoint),
         ("strata:0.1.0", &image()),
-        ("s3://exports/orders", "s3://strata/rows"),
+        ("s3://exports/orders", &format!("s3://{BUCKET}/rows")),
         ("=32", "=3"),
         (": 32", ": 3"),
         ("=16", "=4"),

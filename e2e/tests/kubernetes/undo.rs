@@ -19,7 +19,11 @@ use strata_e2e::{
 
 const DEADLINE: Duration = Duration::from_secs(120);
 
-const KEYS: usize = 3_000;
+const PODS: &str = "--selector=app.kubernetes.io/name=strata-undo";
+
+/// So many keys are deleted, overwritten and left alone. Each cold one costs requests to the bucket, on both sides.
+const THIRD: usize = 300;
+const KEYS: usize = 3 * THIRD;
 
 /// The spec allows no cold age below a minute.
 const SPEC: &str =
@@ -56,8 +60,8 @@ pub async fn a_prefix_is_undone_while_the_cluster_serves(world: &mut World) -> R
     cluster.until(DEADLINE, "has cold rows", is_cold).await?;
     let (mut wanted, moment) = (values(&mut client).await?, strata_base::rfc3339(unix_millis()));
     wait::pause(Duration::from_millis(100)).await;
-    client.ask(redis::cmd("DEL").arg(Vec::from_iter((0..1_000).map(key)))).await.map_err(Failure::Broken)?;
-    set(&mut client, 2_000..KEYS + 10, "bad").await?;
+    client.ask(redis::cmd("DEL").arg(Vec::from_iter((0..THIRD).map(key)))).await.map_err(Failure::Broken)?;
+    set(&mut client, 2 * THIRD..KEYS + 10, "bad").await?;
     wanted[KEYS + 10] = Some("bad".to_owned());
     let damaged = values(&mut client).await?;
 
@@ -70,15 +74,18 @@ pub async fn a_prefix_is_undone_while_the_cluster_serves(world: &mut World) -> R
     }
     Failure::unless(values(&mut client).await? == damaged, || "an undo has written without an approval".to_owned())?;
 
-    let (load, line) = (world.load(&cluster).await?, format!("{undo} --yes --rate 200"));
-    let (said, ()) = tokio::try_join!(strata(&line), disturb(world, &cluster, &damaged))?;
+    let (load, line) = (world.load(&cluster).await?, format!("{undo} --yes --rate 50"));
+    let ended = tokio::try_join!(strata(&line), disturb(world, &cluster, &damaged));
+    let logs = world.kube.kubectl(&["logs", PODS, "--all-containers", "--tail=20"]).await;
+    let (said, ()) = ended.map_err(|failure| Failure::broken(format!("{failure}; the Job says {logs:?}")))?;
     Failure::unless(values(&mut client).await? == wanted, || format!("the prefix is not that of {moment}: {said}"))?;
-    world.judge(&cluster, load).await?;
 
     let reversal = said.lines().last().unwrap_or_default().trim().trim_start_matches("kubectl strata ").replace('\'', "");
     let said = strata(&format!("{reversal} --yes")).await?;
-    Failure::unless(said.contains("10 keys to add, 1000 to change, 1000 to delete, 1000 to keep"), || said.clone())?;
+    let counts = format!("10 keys to add, {THIRD} to change, {THIRD} to delete, {THIRD} to keep");
+    Failure::unless(said.contains(&counts), || said.clone())?;
     Failure::unless(values(&mut client).await? == damaged, || format!("the undo is not undone: {said}"))?;
+    world.judge(&cluster, load).await?;
     world.kube.delete(&["jobs", "--all"]).await?;
     world.remove(&cluster).await
 }
@@ -91,6 +98,6 @@ async fn disturb(world: &World, cluster: &Cluster, damaged: &[Option<String>]) -
         other => Err(format!("{:?}", other.map(drop))),
     };
     wait::until(DEADLINE, "the undo writes", has_begun).await?;
-    world.kube.kubectl(&["delete", "pods", "--selector=app.kubernetes.io/name=strata-undo", "--wait=false"]).await?;
+    world.kube.kubectl(&["delete", "pods", PODS, "--wait=false"]).await?;
     split_to(cluster, 3, DEADLINE).await
 }

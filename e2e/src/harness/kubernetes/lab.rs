@@ -21,9 +21,9 @@ const VERB_DEADLINE: Duration = Duration::from_secs(120);
 const CANNOT_RUN: i32 = 3;
 
 /// What the S3 server in the lab takes for the owner of everything.
-pub const ACCESS_KEY: &str = "strata-lab";
+pub const ACCESS_KEY: &str = crate::harness::object_store::ACCESS_KEY_ID;
 /// Its secret.
-pub const SECRET_KEY: &str = "strata-lab-secret";
+pub const SECRET_KEY: &str = crate::harness::object_store::SECRET_ACCESS_KEY;
 
 /// A running lab. One that this process started ends with it.
 pub struct Lab {

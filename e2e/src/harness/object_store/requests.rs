@@ -8,14 +8,15 @@ use std::{collections::BTreeMap, process::Command};
 const DEADLINE_SECONDS: &str = "30";
 
 /// The bucket of the server at an endpoint.
-pub(super) struct Requests(pub(super) String);
+pub struct Requests(pub String);
 
 impl Requests {
     pub(super) fn get(&self, key: &str) -> Result<Vec<u8>, Failure> {
         self.send(&format!("/{key}"), &[])
     }
 
-    pub(super) fn put(&self, key: &str, bytes: &[u8]) -> Result<(), Failure> {
+    /// Writes an object. Unlike a file that is put into the server's folder, it has an ETag.
+    pub fn put(&self, key: &str, bytes: &[u8]) -> Result<(), Failure> {
         let file = tempfile::NamedTempFile::new().and_then(|file| std::fs::write(&file, bytes).map(|()| file));
         let file = file.map_err(Failure::of("write the body of a request"))?;
         self.send(&format!("/{key}"), &["--upload-file", &file.path().to_string_lossy()]).map(drop)
