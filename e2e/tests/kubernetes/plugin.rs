@@ -20,9 +20,13 @@ const HOT_KEY: &str = "the-hottest-key";
 
 /// Runs the plugin as users do: through kubectl, which finds it in PATH.
 pub async fn strata(line: &str) -> Result<String, Failure> {
+    strata_within(DEADLINE, line).await
+}
+
+pub async fn strata_within(deadline: Duration, line: &str) -> Result<String, Failure> {
     let path = format!("{}:{}", target_directory()?.display(), std::env::var("PATH").unwrap_or_default());
     let arguments: Vec<&str> = ["strata"].into_iter().chain(line.split(' ')).collect();
-    Call::new("kubectl", &arguments, DEADLINE).variable("PATH", &path).run().await
+    Call::new("kubectl", &arguments, deadline).variable("PATH", &path).run().await
 }
 
 async fn field(line: &str, pointer: &str) -> Result<Value, Failure> {

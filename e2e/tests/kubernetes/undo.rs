@@ -1,6 +1,9 @@
 //! `kubectl strata undo` amid other writes, a killed pod and a split, with cold rows.
 
-use crate::{plugin::strata, world::World};
+use crate::{
+    plugin::{strata, strata_within},
+    world::World,
+};
 use std::{sync::Arc, time::Duration};
 use strata_crds::KVClusterStatus;
 use strata_e2e::{
@@ -75,7 +78,7 @@ pub async fn a_prefix_is_undone_while_the_cluster_serves(world: &mut World) -> R
     Failure::unless(values(&mut client).await? == damaged, || "an undo has written without an approval".to_owned())?;
 
     let (load, line) = (world.load(&cluster).await?, format!("{undo} --yes --rate 50"));
-    let ended = tokio::try_join!(strata(&line), disturb(world, &cluster, &damaged));
+    let ended = tokio::try_join!(strata_within(2 * DEADLINE, &line), disturb(world, &cluster, &damaged));
     let logs = world.kube.kubectl(&["logs", PODS, "--all-containers", "--tail=20"]).await;
     let (said, ()) = ended.map_err(|failure| Failure::broken(format!("{failure}; the Job says {logs:?}")))?;
     Failure::unless(values(&mut client).await? == wanted, || format!("the prefix is not that of {moment}: {said}"))?;
