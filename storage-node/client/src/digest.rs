@@ -80,7 +80,7 @@ fn look_up(source: &mut Server, keys: &[Key], pieces: &mut [Piece]) -> Result<()
             _ => {}
         }
     }
-    let mut replies = source.ask_all(&requests)?.into_iter();
+    let mut replies = source.ask_each(&requests, 1)?.into_iter();
     let mut next = || replies.next().unwrap_or(Reply::Null);
     for piece in pieces.iter_mut() {
         match &mut piece.content {

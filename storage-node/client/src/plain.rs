@@ -66,10 +66,10 @@ pub enum Head {
 pub fn heads(server: &mut Server, keys: &[Key]) -> Result<Vec<Head>> {
     let requests: Vec<Request> = keys.iter().flat_map(|key| server.with_expiry(key.request("TYPE"), key)).collect();
     let Some(each) = requests.len().checked_div(keys.len()) else { return Ok(Vec::new()) };
-    let replies = server.ask_all(&requests)?;
+    let replies = server.ask_each(&requests, each)?;
     let kind_of = |replies: &[Reply]| KINDS.iter().find(|(name, ..)| replies[0].text() == *name);
     let questions = keys.iter().zip(replies.chunks(each)).filter_map(|(key, replies)| Some(key.request(kind_of(replies)?.2)));
-    let mut sizes = server.ask_all(&questions.collect::<Vec<_>>())?.into_iter();
+    let mut sizes = server.ask_each(&questions.collect::<Vec<_>>(), 1)?.into_iter();
     let head = |(key, replies): (&Key, &[Reply])| {
         let sized = kind_of(replies).and_then(|(_, kind, _)| Some((*kind, sizes.next()?)));
         if replies[0].text() == "none" || replies[1] == Reply::Integer(-2) {
@@ -178,7 +178,7 @@ impl<'a> Walk<'a> {
         if places.is_empty() && pieces.is_empty() {
             return Ok(None);
         }
-        for (place, reply) in places.into_iter().zip(server.ask_all(&requests)?) {
+        for (place, reply) in places.into_iter().zip(server.ask_each(&requests, 1)?) {
             let reply = match self.heads[place.nth] {
                 Head::Present { kind: Kind::String, size, .. } if size > WHOLE_STRING_BYTES_MAX as u64 => {
                     long_string(server, &self.keys[place.nth], size, reply)?
@@ -329,7 +329,7 @@ pub fn add_field_times(server: &mut Server, keys: &[Key], pieces: &mut [Piece]) 
     let questions = hashes.iter().map(|(key, fields)| {
         key.request("HPEXPIRETIME").words("FIELDS").text(fields.len()).all(fields.iter().map(|field| field.name.clone()))
     });
-    let replies = server.ask_all(&questions.collect::<Vec<_>>())?;
+    let replies = server.ask_each(&questions.collect::<Vec<_>>(), 1)?;
     for ((_, fields), times) in hashes.into_iter().zip(replies) {
         // The key has become something else since its fields were read.
         if times.code() == Some("WRONGTYPE") {

@@ -153,18 +153,34 @@ impl Server {
         Ok(replies)
     }
 
-    /// Sends requests that may be repeated, until none fails temporarily.
+    /// Sends requests that may be repeated, all of them each time, until none fails temporarily.
     pub fn ask_all(&mut self, requests: &[Request]) -> Result<Vec<Reply>> {
-        self.ask_all_within(requests, u64::MAX)
+        self.ask_each(requests, requests.len())
+    }
+
+    /// Likewise for independent groups of `width` requests. Those before the first failure are not sent again, since a busy node may never
+    /// get through the whole pipeline within its deadline.
+    pub fn ask_each(&mut self, requests: &[Request], width: usize) -> Result<Vec<Reply>> {
+        self.ask_each_within(requests, width, u64::MAX)
     }
 
     /// Likewise, but strings beyond `budget` bytes in all are [skipped](Reply::Skipped).
-    pub(crate) fn ask_all_within(&mut self, requests: &[Request], budget: u64) -> Result<Vec<Reply>> {
-        let timer = Timer::start();
+    pub(crate) fn ask_each_within(&mut self, requests: &[Request], width: usize, mut budget: u64) -> Result<Vec<Reply>> {
+        let (mut answered, mut stuck_since) = (Vec::new(), Timer::start());
         loop {
-            let replies = self.send_within(requests, budget)?;
-            let Some(failed) = replies.iter().find(|reply| reply.is_temporary()) else { return Ok(replies) };
-            self.back_off(timer, failed)?;
+            let mut replies = self.send_within(&requests[answered.len()..], budget)?;
+            let Some(first) = replies.iter().position(Reply::is_temporary) else {
+                answered.append(&mut replies);
+                return Ok(answered);
+            };
+            let failed = replies.swap_remove(first);
+            replies.truncate(first - first % width);
+            if !replies.is_empty() {
+                stuck_since = Timer::start();
+            }
+            budget = budget.saturating_sub(replies.iter().filter_map(Reply::bytes).map(|bytes| bytes.len() as u64).sum());
+            answered.append(&mut replies);
+            self.back_off(stuck_since, &failed)?;
         }
     }
 
@@ -257,11 +273,16 @@ impl Server {
         Ok(())
     }
 
+    /// The reply to EXISTS for each of these keys.
+    pub fn exist(&mut self, keys: &[Key]) -> Result<Vec<Reply>> {
+        self.ask_each(&keys.iter().map(|key| key.request("EXISTS")).collect::<Vec<Request>>(), 1)
+    }
+
     /// What these keys hold, by DUMP. Strings beyond [`PAGE_STRING_BYTES_MAX`] count as unsupported, and are left to plain reads.
     pub fn read(&mut self, keys: &[Key]) -> Result<Vec<Content>> {
         let requests: Vec<Request> = keys.iter().flat_map(|key| self.reads_of(key)).collect();
         let Some(each) = requests.len().checked_div(keys.len()) else { return Ok(Vec::new()) };
-        let (replies, mut contents, mut bytes) = (self.ask_all(&requests)?, Vec::with_capacity(keys.len()), 0);
+        let (replies, mut contents, mut bytes) = (self.ask_each(&requests, each)?, Vec::with_capacity(keys.len()), 0);
         for (key, replies) in keys.iter().zip(replies.chunks(each)) {
             let content = self.content_of(key, replies)?;
             let length = if let Content::Present(strata_kv::format::rdb::Value::String(string), _) = &content { string.len() } else { 0 };
@@ -295,7 +316,7 @@ impl Server {
         };
         let requests: Vec<Request> = keys.iter().flat_map(transaction).collect();
         let Some(each) = requests.len().checked_div(keys.len()) else { return Ok(Vec::new()) };
-        let replies = self.ask_all(&requests)?;
+        let replies = self.ask_each(&requests, each)?;
         let read = |(key, replies): (&Key, &[Reply])| {
             let (role, replies) = self.understood("DUMP within MULTI", replies[each - 1].items().split_first())?;
             Ok((self.content_of(key, replies)?, self.offset_of(role)?))
@@ -373,15 +394,4 @@ fn millis_of(time: &Reply) -> Option<u64> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn long_strings_are_copied_again_a_few_at_a_time() {
-        let sizes = |lengths: &[Reply]| Vec::from_iter(cut_by_length(&[0_u8; 6], lengths).iter().map(|page| page.len()));
-        let mut lengths = [500, 16, 0, 16, 1, 500].map(|mebibytes: i64| Reply::Integer(mebibytes << 20));
-        lengths[2] = Reply::Error("WRONGTYPE".to_owned());
-        assert_eq!(sizes(&lengths), [1, 3, 1, 1]);
-        assert_eq!(sizes(&[]), [6]);
-    }
-}
+mod tests;

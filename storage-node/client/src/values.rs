@@ -47,8 +47,8 @@ impl Values {
 /// The contents of the first keys, at least of one, and their size in bytes.
 fn by_dump(server: &mut Server, keys: &[Key]) -> Result<(Vec<Option<Content>>, u64)> {
     let requests: Vec<Request> = keys.iter().flat_map(|key| server.reads_of(key)).collect();
-    let (replies, mut contents, mut bytes) = (server.ask_all_within(&requests, DUMPED_BYTES_MAX)?, Vec::with_capacity(keys.len()), 0);
-    for (key, replies) in keys.iter().zip(replies.chunks(requests.len() / keys.len())) {
+    let (each, mut contents, mut bytes) = (requests.len() / keys.len(), Vec::with_capacity(keys.len()), 0);
+    for (key, replies) in keys.iter().zip(server.ask_each_within(&requests, each, DUMPED_BYTES_MAX)?.chunks(each)) {
         let Reply::Bytes(payload) = &replies[0] else {
             match &replies[0] {
                 // It may fit at the head of the next page.

@@ -109,8 +109,7 @@ fn scan_both(source: &mut Source, target: &mut Server) -> Result<(usize, BTreeMa
     let mut read = 0;
     target.scan(|_, keys| {
         read += keys.len();
-        let found =
-            source.by_owner(keys, |primary, keys| primary.ask_all(&keys.iter().map(|key| key.request("EXISTS")).collect::<Vec<_>>()))?;
+        let found = source.by_owner(keys, Server::exist)?;
         let extra = keys.iter().zip(found).filter(|(_, found)| found.as_ref().and_then(|found| found.number()) != Some(1));
         note("target", read, extra.map(|(key, _)| key.clone()).collect())
     })?;

@@ -119,7 +119,7 @@ impl Survey {
     fn inspect(&mut self, primary: &mut Server, keys: &[Key], cold_seconds: u64) -> Result<()> {
         let questions =
             |key: &Key| [key.request("OBJECT IDLETIME"), key.request("TYPE"), key.request("MEMORY USAGE").words("SAMPLES 10000")];
-        let replies: Vec<Reply> = primary.ask_all(&keys.iter().flat_map(questions).collect::<Vec<Request>>())?;
+        let replies: Vec<Reply> = primary.ask_each(&keys.iter().flat_map(questions).collect::<Vec<Request>>(), 1)?;
         let mut candidates = Vec::new();
         for (key, [idle, kind, memory]) in keys.iter().zip(replies.as_chunks().0) {
             let (kind, bytes) = (kind.text(), memory.number().unwrap_or(0));

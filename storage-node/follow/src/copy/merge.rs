@@ -30,7 +30,7 @@ use strata_client::{
     server::Server,
     source::Source,
     values::{self, Values},
-    wire::{Reply, Request},
+    wire::Reply,
 };
 use strata_kv::format::rdb::Value;
 
@@ -197,7 +197,7 @@ impl Pass {
     /// A key whose existence is in doubt is among them: its write decides.
     fn absent_on_target(&mut self, keys: &[Key]) -> Result<Vec<Key>> {
         let (addressable, mut absent): (Vec<Key>, Vec<Key>) = keys.iter().cloned().partition(Key::is_addressable);
-        let replies = exist(&mut self.merger.server, &addressable)?;
+        let replies = self.merger.server.exist(&addressable)?;
         absent.extend(addressable.into_iter().zip(replies).filter(|(_, reply)| *reply != Reply::Integer(1)).map(|(key, _)| key));
         self.differences.kept += (keys.len() - absent.len()) as u64;
         self.merger.counts.spared += (keys.len() - absent.len()) as u64;
@@ -245,7 +245,7 @@ impl Pass {
 
     /// Only a clear answer of the source deletes a key.
     fn delete_absent(&mut self, source: &mut Source, keys: &[Key]) -> Result<()> {
-        for (key, reply) in keys.iter().zip(source.by_owner(keys, exist)?) {
+        for (key, reply) in keys.iter().zip(source.by_owner(keys, Server::exist)?) {
             match reply {
                 // Without a reply, the source has no key in that database.
                 None | Some(Reply::Integer(0)) => {
@@ -273,10 +273,6 @@ impl Differences {
         } += 1;
         !is_same
     }
-}
-
-fn exist(server: &mut Server, keys: &[Key]) -> Result<Vec<Reply>> {
-    server.ask_all(&keys.iter().map(|key| key.request("EXISTS")).collect::<Vec<Request>>())
 }
 
 /// Servers dump the elements of hashes and sets in orders of their own.
