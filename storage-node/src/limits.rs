@@ -1,5 +1,11 @@
 //! The limits of this room: name, unit, reason.
 
+mod archive;
+mod tiering;
+
+pub use archive::*;
+pub use tiering::*;
+
 /// How long a command may wait for a leader, for its turn and for its fate, in milliseconds. Clients give up redirects within half a
 /// second, so holding a command is kinder than refusing it; five seconds is beyond any healthy election.
 pub const COMMAND_DEADLINE_MILLIS: u64 = 5_000;
@@ -405,8 +411,8 @@ pub const QUOTA_UNFLUSHED_BYTES_MIN: u64 = 1 << 20;
 /// How far a table may run ahead of a quota of commands or written bytes, in milliseconds.
 pub const QUOTA_BURST_MILLIS: u64 = 100;
 
-/// Delays by such a quota end at multiples of this time, in milliseconds. Commands that pass together share syncs and messages, and take
-/// about a third less CPU time than one by one.
+/// Delays by such a quota end at multiples of this time, in milliseconds. Commands that pass together share syncs and messages, and so take
+/// less CPU time than one by one.
 pub const QUOTA_STEP_MILLIS: u64 = 20;
 
 const _: () = assert!(QUOTA_STEP_MILLIS < QUOTA_BURST_MILLIS, "a table makes up for the time that a step has cost it");
@@ -464,90 +470,6 @@ pub const SNAPSHOT_UNSYNCED_BYTES_MAX: u64 = 4 << 20;
 /// Pieces of a snapshot between two tellings of how far it is.
 pub const SNAPSHOT_PIECES_TOLD: u64 = 32;
 
-/// No value is added to a segment that has this many bytes: its last one may be long.
-pub const SEGMENT_BYTES: usize = 8 << 20;
-
-/// How many keys are passed in one look for old values.
-pub const FREEZE_KEYS_AT_ONCE: usize = 100_000;
-
-/// After the count of a census, a node rests for so many times as long, unless its disk is nearly full or it copies cold values.
-pub const CENSUS_REST_FACTOR: u64 = 4;
-
-/// Maximum number of shards whose walks run at once. Each holds one segment in memory.
-pub const FREEZE_TURNS_MAX: usize = 4;
-
-/// Time after which a walk uploads the values it has found and lets another shard run, in milliseconds.
-pub const FREEZE_TURN_MILLIS: u64 = 60_000;
-
-/// Minimum pace of a node's walks, in bytes a second: 45 GB a day, and a few percent of one core.
-pub const FREEZE_BYTES_PER_SECOND_MIN: u64 = 512 << 10;
-
-/// Minimum pace while the disk is nearly full, in bytes a second.
-pub const FREEZE_URGENT_BYTES_PER_SECOND: u64 = 100 << 20;
-
-/// Time in which the pace lets a node move all that it leads while its disk is nearly full, in milliseconds.
-pub const FREEZE_URGENT_PASS_MILLIS: u64 = 3_600_000;
-
-/// Shortest such time otherwise, in milliseconds.
-pub const FREEZE_PASS_MILLIS_MIN: u64 = 600_000;
-
-/// Longest such time, in milliseconds.
-pub const FREEZE_PASS_MILLIS_MAX: u64 = 24 * 3_600_000;
-
-/// Maximum unused budget that walks save up, in milliseconds of their pace: more than the time between two ticks of the archiver.
-pub const FREEZE_BURST_MILLIS: u64 = 200;
-
-/// Budget of one look, in milliseconds of the pace. Each look starts a thread, so there are only a few a second.
-pub const FREEZE_LOOK_MILLIS: u64 = 500;
-
-/// Cost of passing a key, in bytes of the pace: less than a row takes on disk, so that a walk that moves nothing ends early.
-pub const FREEZE_KEY_COST_BYTES: u64 = 16;
-
-/// Cost of rewriting a record on all replicas, in bytes of the pace. It spreads the steps of one segment over time.
-pub const FREEZE_RECORD_COST_BYTES: u64 = 256;
-
-/// Maximum number of values that get their stubs in one step of the event loop.
-pub const FREEZE_STEP_VALUES_MAX: usize = 128;
-
-/// A step takes no further run of slabs once it moves this many rows off the volume.
-pub const MOVE_STEP_ROWS_MAX: usize = 512;
-
-/// Cost of deleting a moved row on all replicas, in bytes of the pace.
-pub const MOVE_ROW_COST_BYTES: u64 = 16;
-
-/// A step takes no further value once its keys have this many bytes.
-pub const FREEZE_STEP_KEY_BYTES_MAX: usize = 32 << 10;
-
-/// Maximum number of tries of a walk's request. After the last one the walk drops its batch, and keeps its position.
-pub const FREEZE_TRIES_MAX: u32 = 4;
-
-/// Pause before the second try, in milliseconds. It doubles with each failure.
-pub const FREEZE_RETRY_MILLIS: u64 = 250;
-
-/// Maximum time from the start of a leadership to its first walk, in milliseconds. Leaders settle within it after a rollout.
-pub const FREEZE_FIRST_WALK_MILLIS_MAX: u64 = 3_600_000;
-
-/// Pause of a walk that has dropped its batch, in milliseconds.
-pub const FREEZE_RESUME_MILLIS: u64 = 5_000;
-
-/// How long a split, or a clone's backup, waits for cold values that cannot be read, in milliseconds. Their segments are kept afterwards.
-pub const SPLIT_PATIENCE_MILLIS: u64 = 600_000;
-
-/// Maximum number of unreadable cold values that a problem names.
-pub const UNREADABLE_NAMED_MAX: usize = 5;
-
-/// Maximum number of reads from old segments that a node's walks have under way: half of [`OBJECT_REQUESTS_MAX`].
-pub const GATHER_READS_MAX: usize = 32;
-
-/// Maximum size of those reads together, in bytes.
-pub const GATHER_BYTES_MAX: u64 = 32 << 20;
-
-/// Maximum size of one read of several values, in bytes. The event loop copies them out of the answer.
-pub const GATHER_READ_BYTES_MAX: usize = 4 << 20;
-
-/// Maximum gap between two values of one read, in bytes: about what a store sends in the time that another request takes.
-pub const GATHER_GAP_BYTES_MAX: usize = 1 << 20;
-
 /// Maximum size of the entries that a replica applies before it is flushed, in bytes, however large the log budget is. They are replayed after a
 /// crash: this is about 1.5 million small rows, or five seconds.
 pub const UNFLUSHED_BYTES_MAX: u64 = 96 << 20;
@@ -561,34 +483,6 @@ pub const SHRINKING_FLUSH_TICKS_MAX: u64 = 600;
 /// Minimum number of ticks between two flushes of a tablet for a log that is over its budget: ten seconds. Each flush makes files to compact.
 pub const OVER_BUDGET_FLUSH_TICKS: u64 = 200;
 
-/// How many segments are detached by one entry.
-pub const DETACHED_AT_ONCE: usize = 256;
-
-/// A disk is nearly full when less of it is free than this, in percent: then values count as old sooner.
-pub const NEARLY_FULL_PERCENT_FREE: u64 = 30;
-
-/// What is used more often than this does not leave a disk, however full that is, in milliseconds.
-pub const COLD_AFTER_MILLIS_MIN: u64 = 3_600_000;
-
-/// In this time a cluster without tiering looks again for values that lie in the archive of the one that it was restored from, [`FREEZE_LOOKS`] times, in
-/// milliseconds.
-pub const ADOPTED_IN_MILLIS: u64 = 8 * 3_600_000;
-
-/// How often a shard is looked through in the time after which a value is old.
-pub const FREEZE_LOOKS: u64 = 8;
-
-/// Reads of values that a shard notes in one tick, since nobody had used them for a while.
-pub const USES_MAX: usize = 1_000;
-
-/// When their keys have this many bytes, no more are noted in that tick.
-pub const USES_BYTES_MAX: usize = 256 << 10;
-
-/// Values that one shard brings home at the same time, since commands need them.
-pub const THAWS_MAX: usize = 64;
-
-/// For so long a refused command keeps rows from moving out, in milliseconds. That leaves its client time to repeat it.
-pub const PIN_MILLIS: u64 = 2 * COMMAND_DEADLINE_MILLIS;
-
 /// For so many ticks a shard that must be rid of its holds refuses new transactions. Then it admits them for as long.
 pub const DRAIN_TICKS: u64 = 20;
 
@@ -597,109 +491,6 @@ pub const COORDINATED_SCRIPTS_MAX: usize = 64;
 
 /// Maximum number of transactions that a node recovers at once.
 pub const RECOVERIES_MAX: usize = 1_024;
-
-/// Maximum number of values for later commands of pipelines that wait in a shard. A further one is fetched when its command is repeated.
-pub const THAWS_AHEAD_MAX: usize = PIPELINE_MAX;
-
-/// Likewise for a value with a longer key than this, in bytes. That bounds the memory of those that wait.
-pub const THAW_AHEAD_KEY_BYTES_MAX: usize = 1 << 10;
-
-/// Maximum number of prefetches for finding those values: one for the records of a command's keys, and one for all else that it reads.
-pub const THAW_AHEAD_PREFETCHES_MAX: u8 = 2;
-
-/// Maximum number of requests for thaws that a node has under way, beside [`OBJECT_REQUESTS_MAX`].
-pub const THAW_REQUESTS_MAX: usize = 64;
-
-/// The same for a node whose memory allows so many other requests. The buffers of their connections add at most half to those.
-pub fn thaw_requests(other_requests: usize) -> usize {
-    (other_requests / 2).min(THAW_REQUESTS_MAX)
-}
-
-/// While more than this is proposed in a shard, in bytes, no value comes home: an append with many of them would keep all shards waiting.
-pub const THAWED_BYTES_AT_ONCE: usize = 4 << 20;
-
-/// What one command may need from the bucket, in bytes: it is in memory until the reply is there.
-pub const FROZEN_READ_BYTES_MAX: u64 = 64 << 20;
-
-/// Maximum size of the slabs that a node keeps for further reads, in bytes.
-pub const SLAB_CACHE_BYTES_MAX: u64 = 64 << 20;
-
-/// How long it keeps each, in milliseconds.
-pub const SLAB_CACHE_MILLIS: u64 = 10_000;
-
-/// Maximum length of one request for neighbouring slabs, in bytes.
-pub const SLAB_RUN_BYTES_MAX: u32 = 1 << 20;
-
-/// Maximum number of bytes between two slabs that one request fetches.
-pub const SLAB_GAP_BYTES_MAX: u32 = 1 << 10;
-
-/// Number of fetched slabs of elements that a node remembers. It is several times as many as one read may fetch.
-pub const FETCHES_REMEMBERED: usize = 16_384;
-
-/// How many values are fetched at once for one command: others want theirs, too.
-pub const FROZEN_READS_AT_ONCE: usize = OBJECT_REQUESTS_MAX / 2;
-
-/// How long a read waits for the bucket, in milliseconds; then it is refused.
-pub const FROZEN_READ_MILLIS_MAX: u64 = 4_500;
-
-/// Ticks between two looks at the object tier: what it promises is at most this old.
-pub const TIER_TICKS: u64 = 2;
-
-/// Ticks between two repetitions of how far led shards are archived.
-pub const ARCHIVED_TICKS: u64 = 100;
-
-/// Ticks that the confirmation of a promise to the archive may take; then another one is asked for.
-pub const CLOSE_TICKS: u64 = 20;
-
-/// Log reads for the archive in one turn, so that commands are not kept waiting.
-pub const ARCHIVE_READS_PER_TURN: usize = 4;
-
-/// What an entry is taken to weigh while nobody has counted, in bytes.
-pub const ENTRY_BYTES_GUESS: u64 = 512;
-
-/// A node keeps one unarchived log entry for so many bytes of its memory. The log's index takes about 100 bytes for each: a quarter of the memory.
-pub const MEMORY_BYTES_PER_UNARCHIVED_ENTRY: u64 = 400;
-
-/// Ticks between two looks at the age of checkpoints.
-pub const CHECKPOINT_LOOK_TICKS: u64 = 40;
-
-/// The longest beat that nodes tell each other of, in bytes; ours are shorter, and one that is longer is watched by each leader anew.
-pub const BEAT_TOLD_BYTES_MAX: usize = 1 << 10;
-
-/// How long a claim of the archive's path counts before another one is made because OWNER names somebody else, in milliseconds: twice the time
-/// between two reads of OWNER.
-pub const CLAIM_AGAIN_MILLIS: u64 = 60_000;
-
-/// A shard is checkpointed when the busiest node has uploaded so many log objects since its last checkpoint. This bounds what a restore reads. For a
-/// shard whose files have more parts than this, the number of parts counts: the files then take longer than the log.
-pub const CHECKPOINT_LOG_OBJECTS: u64 = 4_096;
-
-/// Pause between a restart and the first search for holes in the bucket, in milliseconds. Elections should be over, since each calls for another plan.
-pub const RESTART_SEARCH_MS: u64 = 30_000;
-
-/// Checkpoints of one node at the same time: their uploads share its network.
-pub const CHECKPOINTS_MAX: usize = 2;
-
-/// After how long without a finished file a failing checkpoint makes room for others, in milliseconds. No leader waits longer for a silent keeper.
-pub const CHECKPOINT_STALL_MILLIS: u64 = 30 * 60_000;
-
-/// After how long a keeper gives up a checkpoint that no leader asks for, in milliseconds.
-pub const CHECKPOINT_UNASKED_MILLIS: u64 = 10 * 60_000;
-
-/// How often a leader asks the keeper of a shard for a checkpoint that is due, in milliseconds.
-pub const KEEPER_ASK_MILLIS: u64 = 500;
-
-/// How long after its start a keeper asks for patience while it has not checked its store, in milliseconds.
-pub const KEEPER_START_MILLIS: u64 = 20_000;
-
-/// The least that a leader waits for a silent or failing keeper, in milliseconds.
-pub const KEEPER_PATIENCE_MILLIS_MIN: u64 = 3_000;
-
-/// A leader waits for a silent or failing keeper as long as a full upload would take at this rate, in bytes a second.
-pub const KEEPER_PATIENCE_BYTES_PER_SECOND: u64 = 4 << 20;
-
-/// How long a shard waits after a checkpoint that failed, in milliseconds.
-pub const CHECKPOINT_RETRY_MILLIS: u64 = 5_000;
 
 /// Tablets of one node that are digested at the same time: each is read whole by a thread of its own, and its disk keeps what is overwritten
 /// meanwhile. A replica whose turn does not come says so, and is compared again by whoever asked.
@@ -756,57 +547,3 @@ pub const TABLET_MEMORY_BYTES: u64 = 1 << 20;
 
 /// How long a call of another node's node-api may take, connecting included, in milliseconds; longer than a host may take to report.
 pub const API_CALL_MILLIS_MAX: u64 = COMMAND_DEADLINE_MILLIS + 1_000;
-
-/// No further absent file is begun while files of this size together are on their way, in bytes. Counted apart for files that reads want, and others.
-pub const BACKFILL_BYTES: u64 = 80 << 20;
-
-/// The least that timeouts leave of [`BACKFILL_BYTES`], in bytes. With both kinds of files and the requests of dropped transfers, up to eight times
-/// as much is in flight, which 500 kB/s carry within a deadline. A part is half of it, and so too large to be hedged.
-pub const BACKFILL_WINDOW_BYTES_MIN: u64 = 3 * HEDGED_BYTES_MAX;
-
-/// Absent files on their way at once, counted likewise: the archive needs some of [`OBJECT_REQUESTS_MAX`], too.
-pub const BACKFILL_FILES_MAX: usize = 12;
-
-/// How long files that no read wants wait after a node may serve, in milliseconds: elections and the first reads get network and disk first.
-pub const BACKFILL_DELAY_MILLIS: u64 = 2_000;
-
-/// How long the store may refuse a file before others get its turn, in milliseconds.
-pub const BACKFILL_STUCK_MILLIS: u64 = 4_000;
-
-/// The first pause before a missing or damaged file is fetched again, in milliseconds. It doubles with each failure.
-pub const BACKFILL_RETRY_MILLIS_MIN: u64 = 500;
-
-/// The longest such pause, in milliseconds.
-pub const BACKFILL_RETRY_MILLIS_MAX: u64 = 60_000;
-
-/// Requests to object stores under way at the same time; further ones wait. The machines of the object tier have smaller bounds of their
-/// own, in bytes; this one keeps them together from taking every socket and every thread that waits.
-pub const OBJECT_REQUESTS_MAX: usize = 64;
-
-/// How many of them are kept for the log archive, the claim and cluster documents, so that checkpoints and restores cannot delay those.
-pub const OBJECT_REQUESTS_RESERVED: usize = 8;
-
-/// How long a small request to an object store may take before it is repeated beside itself, in milliseconds.
-pub const HEDGE_MILLIS: u64 = 1_000;
-
-/// The largest request that is repeated beside itself, in bytes. Copies of larger ones would choke a slow link. A longer read of an object's
-/// end counts as several requests.
-pub const HEDGED_BYTES_MAX: u64 = 512 << 10;
-
-/// Such repetitions at the same time, for the archive and again for clients' reads of cold values.
-pub const HEDGES_MAX: usize = 8;
-
-/// The longest pause before a failed read of a cold value is repeated for the first time, in milliseconds. It then doubles.
-pub const FROZEN_RETRY_MILLIS: u64 = 200;
-
-/// Number of requests for a cold value, after which it counts as damaged or missing. Bytes flip on the way, too.
-pub const FROZEN_TRIES: u32 = 3;
-
-/// How long a leader remembers that a thaw found a frame damaged or missing, in milliseconds. It outlasts the pause between a router's tries.
-pub const FAILED_THAW_MILLIS: u64 = 2_000;
-
-/// How long connecting to an object store may take, in milliseconds.
-pub const OBJECT_CONNECT_MILLIS_MAX: u64 = 3_000;
-
-/// How long a request to an object store may take, its bytes included, in milliseconds: a part of 8 MiB at 300 kB/s.
-pub const OBJECT_REQUEST_MILLIS_MAX: u64 = 30_000;
