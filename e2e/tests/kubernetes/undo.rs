@@ -24,7 +24,7 @@ const DEADLINE: Duration = Duration::from_secs(120);
 
 const PODS: &str = "--selector=app.kubernetes.io/name=strata-undo";
 
-/// So many keys are deleted, overwritten and left alone. Each cold one costs requests to the bucket, on both sides.
+/// So many keys are deleted, overwritten and left alone. Beside writes, a node reads the cold ones one by one.
 const THIRD: usize = 300;
 const KEYS: usize = 3 * THIRD;
 
