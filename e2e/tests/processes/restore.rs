@@ -117,6 +117,11 @@ fn a_second_loss_during_the_restore_loses_nothing_more() -> Result<(), Failure> 
 #[test]
 fn a_restore_that_is_interrupted_goes_on() -> Result<(), Failure> {
     play_archived("a_restore_that_is_interrupted_goes_on", Options::three_nodes(4), async |scene, ground| {
+        let disk = rustix::fs::statvfs(scene.cluster.folder()).map_err(Failure::of("ask for free disk"))?;
+        if 100 * disk.f_bavail < 30 * (disk.f_blocks - disk.f_bfree + disk.f_bavail) {
+            say("skipped: a_restore_that_is_interrupted_goes_on: the disk is over 70% full, where nodes keep no fetched files");
+            return Ok(());
+        }
         found_and_write(scene, 800).await?;
         scene.cluster.checkpoint_all().await?;
         scene.cluster.until_archived().await?;
