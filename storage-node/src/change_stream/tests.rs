@@ -114,3 +114,31 @@ fn large_runs_of_the_bucket_come_in_order_and_few_at_a_time() {
     }
     assert_eq!(times, Vec::from_iter(69..=100));
 }
+
+#[test]
+fn one_busy_shard_among_many_gets_half_of_each_round() {
+    let (routes, entries) = (routes(64), 20_000);
+    let (entry_bytes, mut taken) = (flush(routes[0].slots, 1).len() as u64, Vec::new());
+    let round_bytes = 4_096 * entry_bytes;
+    let mut cursor = Cursor::new(SlotRange::ALL, Audience::Consumer, StreamId::ZERO).with_limits(round_bytes as usize, usize::MAX);
+    for _ in 0..10 {
+        let mut asked_bytes = 0;
+        for ask in cursor.asks(&Vec::from_iter(&routes), Hlc::ZERO) {
+            let Question { place, bytes, .. } = Question::decode(&ask.call.arguments[1]).expect("it decodes");
+            let (first, end) = (place.map_or(0, |(index, _)| index), if ask.shard == ShardId(7) { entries } else { 0 });
+            let last = end.min(first + bytes / entry_bytes);
+            let payloads = (first..last).map(|index| flush(ask.slots, index + 1)).collect();
+            // The idle shards stay close enough to be asked in each round.
+            let applied = (last == end).then(|| Hlc::from_millis(if end == 0 { taken.len() as u64 + 4_096 } else { entries }));
+            cursor
+                .on_answer(ask.shard, Answer { stream: 1, recoveries: 0, log: Log::Entries { last, applied, payloads } })
+                .expect("it decodes");
+            asked_bytes += bytes;
+        }
+        assert!(asked_bytes <= round_bytes, "a round asks for {asked_bytes} bytes");
+        cursor.merge();
+        taken.extend(cursor.take(usize::MAX, StreamId::MAX).iter().map(|change| change.id.millis()));
+    }
+    assert!(taken.len() >= 9 * 2_048, "ten rounds bring {} changes", taken.len());
+    assert_eq!(taken, Vec::from_iter(1..=taken.len() as u64));
+}
