@@ -193,7 +193,8 @@ fn run_task(view: &mut View<'_>, due_ms: u64, task: &Task, left: &mut Budget, st
         Task::Key(meta_key) if view.is_foreign(meta_key) => view.drop_due(due_ms, Due::Key(meta_key))?,
         Task::Fields(meta_key) if view.is_foreign(meta_key) => view.drop_due(due_ms, Due::Fields(meta_key))?,
         // Its source says when they go: a PERSIST may be on its way. The entries stay, for the time after a promotion.
-        Task::Key(_) | Task::Fields(_) if view.role()? == Role::Standby && !planted(Mistake::StandbyExpires) => {}
+        Task::Key(meta_key) if waits_for_source(view)? => step.stale += usize::from(view.drop_if_stale(due_ms, Due::Key(meta_key))?),
+        Task::Fields(meta_key) if waits_for_source(view)? => step.stale += usize::from(view.drop_if_stale(due_ms, Due::Fields(meta_key))?),
         Task::Key(meta_key) if view.expire(due_ms, meta_key)? => step.removed += 1,
         Task::Key(_) => step.stale += 1,
         Task::Side(key) => view.remove_side(key.clone(), due_ms)?,
@@ -214,6 +215,10 @@ fn run_task(view: &mut View<'_>, due_ms: u64, task: &Task, left: &mut Budget, st
         }
     }
     Ok(())
+}
+
+fn waits_for_source(view: &mut View<'_>) -> Result<bool, Failure> {
+    Ok(view.role()? == Role::Standby && !planted(Mistake::StandbyExpires))
 }
 
 #[cfg(test)]

@@ -52,6 +52,17 @@ impl View<'_> {
         }
     }
 
+    /// Removes the entry of a key or of its fields if the key is gone, or due at another time. Returns whether it was.
+    pub(crate) fn drop_if_stale(&mut self, due_ms: u64, due: Due<'_>) -> Result<bool, Failure> {
+        let (Due::Key(meta_key) | Due::Fields(meta_key)) = due else { return Ok(false) };
+        self.select(record::database(meta_key).unwrap_or_default());
+        let record = self.load_local(&Bytes::copy_from_slice(meta_key))?;
+        if record.and_then(|record| if let Due::Key(_) = due { record.expire_ms } else { record.body.fields_due_ms() }) == Some(due_ms) {
+            return Ok(false);
+        }
+        self.drop_due(due_ms, due).map(|()| true)
+    }
+
     /// Removes records of a payload that nothing names any more, as many as the budget has, and with the last of them the entry among what is due; whether it
     /// came so far. A payload of very many goes at once.
     pub(crate) fn reclaim(&mut self, due_ms: u64, prefix: Prefix, records: u64, left: &mut Budget) -> Result<bool, Failure> {
