@@ -12,6 +12,7 @@ pub mod hand;
 pub mod info;
 pub mod kubernetes;
 pub mod limited_nodes;
+pub mod link;
 pub mod memory_group;
 pub mod memory_limit;
 pub mod node_client;

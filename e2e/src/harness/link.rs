@@ -1,11 +1,12 @@
-//! A long way between two regions: a TCP proxy in the lab's network, which delays all bytes and can be cut.
+//! A long way between two regions: a TCP proxy, which delays all bytes and can be cut.
 
+use super::wait;
+use crate::failure::Failure;
 use std::{
     io,
-    net::SocketAddr,
+    net::{Ipv4Addr, SocketAddr},
     time::{Duration, Instant},
 };
-use strata_e2e::{failure::Failure, harness::wait};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{
@@ -16,22 +17,21 @@ use tokio::{
     task::JoinSet,
 };
 
-/// An address of the lab that pods reach.
-pub const HOST: &str = "10.100.0.9";
 /// Reads under way in one direction; the sender waits for more.
 const READS_MAX: usize = 256;
 
 /// Dropping it ends it.
 pub struct Link {
+    /// Where it listens.
     pub address: SocketAddr,
     is_cut: watch::Sender<bool>,
     _task: JoinSet<()>,
 }
 
 impl Link {
-    /// Leads to a `host:port`, with a delay in each direction.
-    pub async fn to(target: String, delay: Duration) -> Result<Link, Failure> {
-        let listener = TcpListener::bind((HOST, 0)).await.map_err(Failure::of("listen in the lab"))?;
+    /// Listens on an address of this machine, and leads to a `host:port`, with a delay in each direction.
+    pub async fn to(host: Ipv4Addr, target: String, delay: Duration) -> Result<Link, Failure> {
+        let listener = TcpListener::bind((host, 0)).await.map_err(Failure::of(format!("listen on {host}")))?;
         let address = listener.local_addr().map_err(Failure::of("read the address"))?;
         let ((is_cut, state), mut task) = (watch::channel(false), JoinSet::new());
         task.spawn(async move {

@@ -2,19 +2,21 @@
 //!
 //! `STRATA_OUTAGE_SECONDS=600` keeps the link between them down for that long.
 
-mod link;
 mod traffic;
 
 use crate::{plugin::strata, world::World};
 use k8s_openapi::{api::apps::v1::Deployment, jiff::Timestamp};
-use link::Link;
 use serde_json::{Value, json};
-use std::time::{Duration, Instant};
+use std::{
+    net::Ipv4Addr,
+    time::{Duration, Instant},
+};
 use strata_crds::KVClusterStatus;
 use strata_e2e::{
     failure::Failure,
     harness::{
         kubernetes::{cluster::Cluster, command::Call, install::VERSION},
+        link::Link,
         node_process::built,
         object_store::{BUCKET, ObjectStore},
         ports::Ports,
@@ -25,6 +27,8 @@ use strata_e2e::{
 use traffic::{PASSWORD, Writers, Written, ask, client, command};
 
 const DEADLINE: Duration = Duration::from_secs(120);
+/// An address of the lab that pods reach.
+const HOST: Ipv4Addr = Ipv4Addr::new(10, 100, 0, 9);
 /// In each direction.
 const DELAY: Duration = Duration::from_millis(50);
 const TABLES: [&str; 2] = ["default", "carts"];
@@ -55,7 +59,7 @@ pub async fn a_standby_follows_from_afar_and_takes_over(world: &mut World) -> Re
     world.object_store().await?;
     let mut ports = Ports::reserve(world.seed)?;
     let store = ObjectStore::start(&world.folder, ports.take()).await?;
-    let to_store = Link::to(format!("127.0.0.1:{}", store.port()), Duration::ZERO).await?;
+    let to_store = Link::to(HOST, format!("127.0.0.1:{}", store.port()), Duration::ZERO).await?;
     let user = store.user();
     let (id, key) = user.split_once(':').unwrap_or_default();
     let entries = json!({"accessKeyID": id, "secretAccessKey": key, "users.acl": USERS, "password": PASSWORD, "wrong": "mistyped"});
@@ -203,7 +207,7 @@ impl Pair {
 impl Region {
     async fn new(world: &World, name: &str) -> Result<Region, Failure> {
         let cluster = Cluster::new(&world.kube, name);
-        Ok(Region { link: Link::to(cluster.service().plain.remove(0), DELAY).await?, cluster })
+        Ok(Region { link: Link::to(HOST, cluster.service().plain.remove(0), DELAY).await?, cluster })
     }
 
     /// Creates its cluster, and hands its CA to the other region. Mirrors use TLS, and the clients here do not.
@@ -213,7 +217,7 @@ impl Region {
             "version": VERSION, "nodes": 3, "zones": ["a", "b", "c"], "shards": 2, "storage": {"size": "1Gi"}, "changes": true,
             "archive": {"objectStoreRef": {"name": store}},
             "auth": {"usersSecretRef": {"name": "regions"}},
-            "tls": {"mode": "Optional", "names": [link::HOST]},
+            "tls": {"mode": "Optional", "names": [HOST]},
         });
         more.as_object().into_iter().flatten().for_each(|(field, value)| spec[field] = value.clone());
         kube.apply(&resource("KVCluster", name, &spec)).await?;
