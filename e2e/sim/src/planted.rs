@@ -169,6 +169,7 @@ impl Planted {
     pub fn needs_streams(self) -> bool {
         use Mistake::{DuplicateRun, FreezeEmitted, PositionApart, StandbyExpires, StreamAwaitsClocks, WatermarkFromClock};
         matches!(self.rule(), Some(DuplicateRun | FreezeEmitted | PositionApart | StandbyExpires | StreamAwaitsClocks | WatermarkFromClock))
+            || matches!(self.rule(), Some(Mistake::WindowPassesShard | Mistake::WindowRepeatsChanges))
     }
 
     fn needs_archived_splits(self) -> bool {

@@ -145,6 +145,27 @@ fn a_clone_with_other_shards_follows_all_types_while_its_mirror_dies() -> Result
 }
 
 #[test]
+fn a_mirror_that_keeps_up_asks_its_source_only_for_pages() -> Result<(), Failure> {
+    play_pair("a_mirror_that_keeps_up_asks_its_source_only_for_pages", Options::one_node(16), async |east, west, _| {
+        expect(east, &[("MIRROR READ NEXT", "-ERR the last MIRROR READ")]).await?;
+        let (_mirror, mut source) = (mirror(east, west)?, Client::connect(port(east)).await?);
+        let plans = async |source: &mut Client| {
+            let statistics: String = source.get("INFO commandstats").await?;
+            let line = statistics.lines().find_map(|line| line.strip_prefix("cmdstat_mirror|status:")?.split(',').next());
+            line.map(str::to_owned).ok_or_else(|| Failure::broken(format!("the source was never asked: {statistics}")))
+        };
+        until_caught_up(west).await?;
+        let before = plans(&mut source).await?;
+        for _ in 0..5 {
+            source.repeat(1_000, &format!("APPEND {{busy}}# {}", "x".repeat(500))).await?;
+            until_caught_up(west).await?;
+        }
+        assert_eq!(plans(&mut source).await?, before);
+        hold_the_same(&[port(east)], port(west)).await
+    })
+}
+
+#[test]
 fn a_planned_switchover_and_back_loses_nothing() -> Result<(), Failure> {
     play_pair("a_planned_switchover_and_back_loses_nothing", Options::three_nodes(2), async |east, west, _| {
         west.begin_split(west.shards()[0]).await?;

@@ -281,6 +281,10 @@ mistakes! {
     StandbyExpires = "standby-expires",
     /// A standby applies changes in one entry, and stores its position in a later one.
     PositionApart = "position-apart",
+    /// A mirror forgets the changes that the furthest shard of its standby has.
+    WindowPassesShard = "window-passes-shard",
+    /// A mirror sends a shard the changes that only a slower one lacks.
+    WindowRepeatsChanges = "window-repeats-changes",
     /// After a start, a node takes Raft messages from a peer whose memory it has not checked.
     PeersUnchecked = "peers-unchecked",
     /// Syncs are compared by their numbers alone.

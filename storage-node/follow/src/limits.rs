@@ -31,3 +31,21 @@ pub const MIRROR_SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// The pause of a mirror that has nothing to do, or cannot go on.
 pub const MIRROR_REST: Duration = Duration::from_millis(500);
+
+/// The number of pages that a mirror asks for before the first has come. Each has up to a few MiB, and the link holds them.
+pub const MIRROR_PAGES_AHEAD: usize = 8;
+
+/// Maximum number of pages that have arrived and wait for the mirror's next round.
+pub const MIRROR_PAGES_WAITING: usize = 2;
+
+/// A mirror takes no further page while it holds changes of this size that the standby lacks, in bytes.
+pub const MIRROR_WINDOW_BYTES: usize = 8 << 20;
+
+/// The number of connections by which a mirror writes to its standby.
+pub const MIRROR_WRITERS: usize = 8;
+
+/// Minimum time between two rounds of a mirror that keeps up. It adds to the lag, and lets more changes share an entry of the standby.
+pub const MIRROR_ROUND: Duration = Duration::from_millis(50);
+
+/// The same for each shard of the standby, since a round writes an entry to each.
+pub const MIRROR_ROUND_PER_SHARD: Duration = Duration::from_millis(2);

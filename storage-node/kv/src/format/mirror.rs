@@ -27,6 +27,9 @@ const VERSION: u8 = 1;
 /// The argument of MIRROR READ or MIRROR APPLY does not decode.
 pub const MALFORMED: ErrorReply = ErrorReply::fixed("ERR the argument of MIRROR is none that this build knows: use strata-follow mirror");
 
+/// The argument of MIRROR READ that asks for the page behind the connection's last one. A mirror can send it before it has that page.
+pub const NEXT: &str = "NEXT";
+
 /// A shard's answer to MIRROR STATUS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShardStatus {

@@ -4,11 +4,15 @@
 //! MIRROR STATUS of the standby, then of the source ─► plan ─► MIRROR READ at the source ─► MIRROR APPLY at the standby
 //! ```
 //!
-//! - The mirror remembers nothing between two passes. Each shard of the standby stores its position in the entry that applies the changes.
+//! - The mirror stores nothing, and may lose its [`Window`] at any time. Each shard of the standby stores its position in the entry that applies the changes.
 //! - A batch names the position that it continues. So a late, repeated or rival one changes nothing.
 //! - A mirrored change names its origin, and is never mirrored again.
 //!
 //! This module has the mirror's decisions: whether a standby may follow a source, what to read next, and how to cut it for the standby's shards.
+
+mod window;
+
+pub use window::Window;
 
 use crate::{
     StreamId,
@@ -130,6 +134,11 @@ fn start_of(shard: &ShardStatus, stream: u64, sources: &[&ShardStatus]) -> Resul
 }
 
 impl Pass {
+    /// Whether the source is demoted, so that its changes have an end.
+    pub fn is_draining(&self) -> bool {
+        self.end.is_some()
+    }
+
     /// Cuts the page that was read into batches. Those of one shard must be sent in order.
     pub fn batches(&self, page: &Page) -> Vec<Batch> {
         let mut changes = vec![Vec::new(); self.shards.len()];
@@ -137,7 +146,12 @@ impl Pass {
             let slots = change.slots();
             let first = self.shards.partition_point(|shard| shard.slots.last() < slots.first());
             let end = self.shards.partition_point(|shard| shard.slots.first() <= slots.last());
-            changes[first..end].iter_mut().for_each(|changes| changes.push(change.clone()));
+            for (changes, shard) in changes[first..end].iter_mut().zip(&self.shards[first..end]) {
+                let Position { stream, id } = shard.state.position;
+                if stream != self.read.after.stream || id < change.id || planted(Mistake::WindowRepeatsChanges) {
+                    changes.push(change.clone());
+                }
+            }
         }
         self.shards.iter().zip(changes).flat_map(|(shard, changes)| self.batches_of(shard, &changes, page)).collect()
     }

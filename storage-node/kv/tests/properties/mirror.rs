@@ -6,7 +6,7 @@ use strata_base::{
     StreamRole::{self, Primary, Standby, Successor},
 };
 use strata_kv::{
-    Failure, ReadError, Reply, command,
+    Failure, Family, ReadError, Reply, command,
     format::{
         change_stream::{NoteKind, end_of},
         cold::Segment,
@@ -15,7 +15,7 @@ use strata_kv::{
     },
     limits::{MIRROR_FLUSH_KEYS_MAX, MIRROR_THAWS_MAX},
     upkeep::{
-        mirror::{Plan, Trouble, plan},
+        mirror::{Plan, Trouble, Window, plan},
         role::Wanted,
         tiering::{self, Old, Search, Uploaded},
     },
@@ -26,7 +26,7 @@ fn table(stream: u64, shards: u16, role: StreamRole) -> Table {
 }
 
 fn planned(source: &mut Table, standby: &mut Table) -> Result<Plan, Trouble> {
-    let [standby, source] = [standby, source].map(|table| ShardStatus::all_of(&table.ask("MIRROR STATUS")).expect("it has a stream"));
+    let [standby, source] = [standby, source].map(statuses);
     plan(&standby, &source)
 }
 
@@ -97,6 +97,41 @@ fn a_standby_equals_its_source_through_lost_batches_and_switchovers() {
     assert!(staged > 50, "only {staged} parts were staged");
 }
 
+fn statuses(table: &mut Table) -> Vec<ShardStatus> {
+    ShardStatus::all_of(&table.ask("MIRROR STATUS")).expect("it has a stream")
+}
+
+#[test]
+fn a_window_brings_each_shard_what_it_lacks_and_ends_where_one_falls_behind_it() {
+    for seed in 0..12 {
+        let (mut source, mut standby) = (table(1, 3, Primary), table(2, 4, Standby));
+        (source.seed, standby.seed, source.entry_bytes_max) = (Some(seed), Some(seed), 700);
+        catch_up(&mut source, &mut standby);
+        let (mut client, mut restored, mut read) = (Client::new(seed, &source), standby.clone(), source.changes.len());
+        let Ok(Plan::Pass(pass)) = planned(&mut source, &mut standby) else { panic!("it follows") };
+        let page = |source: &Table, from| Page {
+            level: FeatureLevel::NEWEST,
+            until: end_of(source.hlc),
+            changes: source.changes[from..].to_vec(),
+        };
+        let mut window = Window::new(&pass, page(&source, read)).expect("the pass has no end");
+        for step in 0..210 {
+            let shards = statuses(&mut standby);
+            assert!(window.slide(&shards), "seed {seed}");
+            if step < 200 {
+                (0..4).for_each(|_| drop(client.write(&mut source)));
+                window.push(page(&source, std::mem::replace(&mut read, source.changes.len())));
+            }
+            for batch in window.batches(&shards).iter().filter(|_| step >= 200 || client.random.below(2) == 0) {
+                let code = code(standby.send(batch.words()));
+                assert!(code == "OK" || code == "MIRRORPOSITION", "{code}");
+            }
+        }
+        assert_eq!((standby.contents(), window.bytes()), (source.contents(), 0), "seed {seed}");
+        assert!(!window.slide(&statuses(&mut restored)));
+    }
+}
+
 #[test]
 fn a_standby_equals_its_source_while_both_move_rows_into_slabs() {
     for seed in 0..6 {
@@ -162,6 +197,20 @@ fn a_standby_hides_an_expired_key_and_keeps_it_for_a_late_persist() {
     assert_eq!(standby.ask("STRLEN k"), Reply::Integer(0));
     catch_up(&mut source, &mut standby);
     assert_eq!(standby.ask("STRLEN k"), Reply::Integer(2_000));
+}
+
+#[test]
+fn a_standby_drops_the_expiry_entries_of_flushed_keys_and_no_others() {
+    let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
+    let write = |source: &mut Table| ["SET k v PX 50", "HSET h a 1 b 2", "HPEXPIRE h 50 FIELDS 1 a"].map(|line| source.ask(line));
+    write(&mut source);
+    source.database = 1;
+    write(&mut source);
+    source.ask("FLUSHDB");
+    catch_up(&mut source, &mut standby);
+    assert_eq!(standby.shards[0].1.len(Family::Due), 4);
+    standby.wait(100);
+    assert_eq!(standby.shards[0].1.len(Family::Due), 2);
 }
 
 #[test]

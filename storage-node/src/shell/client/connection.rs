@@ -49,6 +49,7 @@ use strata_kv::{
         pubsub,
         session::{Port, QUEUED, Session},
     },
+    format::mirror::ReadRequest,
     protocol::resp::ProtocolError,
 };
 use tokio::time::Instant;
@@ -148,6 +149,8 @@ pub struct Connection {
     pub reply_cost: usize,
     /// The number of those replies.
     pub reply_count: usize,
+    /// What `MIRROR READ NEXT` stands for. None unless the last MIRROR READ has returned a page.
+    pub next_read: Option<Box<ReadRequest>>,
 }
 
 impl Connection {

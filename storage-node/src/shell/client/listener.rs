@@ -164,11 +164,27 @@ async fn serve_one(
     let socket = Socket::new(stream, node.counters.clone(), seat.gauge.clone(), Duration::from_millis(node.client_write_millis));
     let rng = fastrand::Rng::with_seed(node.host.store.0 ^ session.id.rotate_left(40) ^ node.clock.micros());
     let (client, writes) = (Client::new(&session.address, node.clock.micros()), OwnWrites::default());
-    let (tracker, scripts) = Default::default();
+    let (tracker, scripts, next_read) = Default::default();
     let (memory, reply_cost, reply_count) = (SessionMemory::new(&node.host.memory), 0, 0);
-    Connection { socket, session, router, node, seat, client, writes, tracker, scripts, rng, awaits_users, memory, reply_cost, reply_count }
-        .run()
-        .await
+    Connection {
+        socket,
+        session,
+        router,
+        node,
+        seat,
+        client,
+        writes,
+        tracker,
+        scripts,
+        rng,
+        awaits_users,
+        memory,
+        reply_cost,
+        reply_count,
+        next_read,
+    }
+    .run()
+    .await
 }
 
 /// Counts every failure and logs few: a misconfigured client tries thousands of times a second.

@@ -20,7 +20,7 @@ use strata_kv::{
         change_stream::{Role, hlc_of},
         mirror::{Batch, Page, ReadRequest, ShardStatus},
     },
-    upkeep::mirror::{Pass, Plan, plan},
+    upkeep::mirror::{Pass, Plan, Window, plan},
 };
 use strata_node::change_stream::{Audience, limits};
 
@@ -37,6 +37,8 @@ struct Mirror {
     paused_until: u64,
     /// The cursor that the source keeps between two reads.
     reader: Option<Reader>,
+    /// What that cursor has handed out, if the mirror reads ahead.
+    window: Option<Window>,
     /// Whether changes that it needs are gone, so that its standby would have to be cloned again.
     is_lost: bool,
 }
@@ -49,6 +51,8 @@ enum Stage {
     SourceStatus(Vec<ShardStatus>, Vec<Sent>),
     /// Since when.
     Read(Pass, u64),
+    /// It reads a page for the window, which has slid to these shards.
+    ReadAhead(Vec<ShardStatus>, u64),
     Apply(Vec<Batch>, Vec<Sent>),
 }
 
@@ -65,7 +69,7 @@ impl Mirrors {
             let floor_ms = self.floor_ms(cx, committed);
             let mirror = &mut self.sides[side];
             if phase == Phase::Working && cx.rng.streams.u16(..800) == 0 {
-                (mirror.stage, mirror.reader) = (Stage::Begin, None);
+                (mirror.stage, mirror.reader, mirror.window) = (Stage::Begin, None, None);
                 mirror.paused_until = cx.now() + cx.rng.streams.u64(..2 * SECOND);
             }
             if !mirror.is_lost && cx.now() >= mirror.paused_until {
@@ -121,33 +125,45 @@ impl Mirror {
         let stage = std::mem::take(&mut self.stage);
         let replies = match &stage {
             Stage::OwnStatus(calls) | Stage::SourceStatus(_, calls) | Stage::Apply(_, calls) => router.take_replies(cx, calls),
-            Stage::Begin | Stage::Read(..) => Some(Vec::new()),
+            Stage::Begin | Stage::Read(..) | Stage::ReadAhead(..) => Some(Vec::new()),
         };
         let Some(replies) = replies else { return Ok(stage) };
         let next = match stage {
             Stage::Begin => ask_status(cx, cluster, router, own).map(Stage::OwnStatus),
-            Stage::OwnStatus(_) => {
-                statuses(&replies).and_then(|shards| Some(Stage::SourceStatus(shards, ask_status(cx, cluster, router, source)?)))
-            }
+            Stage::OwnStatus(_) => statuses(&replies).and_then(|shards| {
+                self.window.take_if(|window| !window.slide(&shards));
+                if self.window.is_some() && !Window::needs_plan(&shards) {
+                    return Some(Stage::ReadAhead(shards, cx.now()));
+                }
+                Some(Stage::SourceStatus(shards, ask_status(cx, cluster, router, source)?))
+            }),
             Stage::SourceStatus(shards, _) => match statuses(&replies).map(|sources| (plan(&shards, &sources), sources)) {
                 Some((Err(trouble), sources)) => {
                     return Err(Check::Mirror.says(format!("the mirror finds {trouble:?} without cause: {shards:?} follow {sources:?}")));
                 }
-                Some((Ok(Plan::Pass(pass)), _)) => {
-                    let ReadRequest { slots, standby, after, .. } = pass.read;
-                    let audience = Audience::Mirror { source: after.stream, standby };
-                    let kept = self.reader.take().filter(|reader| reader.cursor.continues(slots, audience, after.id));
-                    let reader = kept.unwrap_or_else(|| Reader::new(source, slots, audience, after.id, router::any_node(cx, cluster)));
-                    self.reader.insert(reader).position = after.id;
-                    Some(Stage::Read(pass, cx.now()))
-                }
+                Some((Ok(Plan::Pass(pass)), _)) if self.window.is_some() && !pass.is_draining() => Some(Stage::ReadAhead(shards, cx.now())),
+                Some((Ok(Plan::Pass(pass)), _)) => Some(self.begin_pass(cx, cluster, source, pass)),
                 _ => None,
             },
             Stage::Read(pass, since) => Some(match self.read_page(cx, cluster, committed, router, (pass.read.until, since), floor_ms)? {
-                Some(page) => send_batches(cx, cluster, router, own, pass.batches(&page)),
+                Some(page) => {
+                    let batches = pass.batches(&page);
+                    self.window = Window::new(&pass, page).filter(|_| cx.rng.streams.bool());
+                    send_batches(cx, cluster, router, own, batches)
+                }
                 None if self.reader.is_none() => Stage::Begin,
                 None => Stage::Read(pass, since),
             }),
+            Stage::ReadAhead(shards, since) => {
+                let page = self.read_page(cx, cluster, committed, router, (StreamId::MAX, since), floor_ms)?;
+                self.window.as_mut().map(|window| match page {
+                    Some(page) => {
+                        window.push(page);
+                        send_batches(cx, cluster, router, own, window.batches(&shards))
+                    }
+                    None => Stage::ReadAhead(shards, since),
+                })
+            }
             Stage::Apply(batches, _) => {
                 // A router repeats what was not executed, for a while.
                 let is_repeated = replies.contains(&None) && cx.rng.streams.u8(..8) > 0;
@@ -156,6 +172,15 @@ impl Mirror {
             }
         };
         Ok(next.unwrap_or_default())
+    }
+
+    fn begin_pass(&mut self, cx: &mut Context, cluster: &Cluster, source: TableId, pass: Pass) -> Stage {
+        let ReadRequest { slots, standby, after, .. } = pass.read;
+        let audience = Audience::Mirror { source: after.stream, standby };
+        let kept = self.reader.take().filter(|reader| reader.cursor.continues(slots, audience, after.id));
+        let reader = kept.unwrap_or_else(|| Reader::new(source, slots, audience, after.id, router::any_node(cx, cluster)));
+        (self.reader.insert(reader).position, self.window) = (after.id, None);
+        Stage::Read(pass, cx.now())
     }
 
     /// What a node does for MIRROR READ.
@@ -180,7 +205,7 @@ impl Mirror {
                 // The pass may be stale: a late batch can have moved the standby on, and retention with it.
                 self.is_lost = floor_ms <= reader.position.millis();
                 cx.tell(format!("a mirror has lost changes, as {}", reader.describe()));
-                self.reader = None;
+                (self.reader, self.window) = (None, None);
                 Ok(None)
             }
             Round::Merged => {

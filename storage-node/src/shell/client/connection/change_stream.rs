@@ -14,7 +14,7 @@ use strata_kv::{
     connection::consumer::{self, Request},
     format::{
         change_stream,
-        mirror::{MALFORMED, ReadRequest},
+        mirror::{MALFORMED, NEXT, ReadRequest},
     },
 };
 use tokio::time::Instant;
@@ -60,11 +60,11 @@ impl Connection {
         self.writes.begin();
         let _counted = call.patience().map(|_| Blocked::new(&self.node, self.router.table_name(), call));
         loop {
-            let Connection { socket, router, session, seat: Seat { closing, unblock, messages, .. }, .. } = self;
+            let Connection { socket, router, session, next_read, seat: Seat { closing, unblock, messages, .. }, .. } = self;
             let unblocked = OptionFuture::from(call.patience().map(|_| unblock.listen()));
             let reply = tokio::select! {
                 biased;
-                reply = attend(socket, messages, session.protocol, read(router, call)) => reply.map(|reply| reply.unwrap_or_else(Reply::Error)),
+                reply = attend(socket, messages, session.protocol, read(router, call, next_read)) => reply.map(|reply| reply.unwrap_or_else(Reply::Error)),
                 Some(Ok(is_error)) = unblocked => Some(if is_error { Reply::Error(ErrorReply::UNBLOCKED) } else { Reply::NullArray }),
                 _ = closing => None,
             };
@@ -80,9 +80,19 @@ impl Connection {
     }
 }
 
-async fn read(router: &Router, call: &Call) -> Result<Reply, ErrorReply> {
-    Ok(match call.spec.name {
-        "mirror|read" => router.read_page(ReadRequest::decode(call.arguments[2].clone()).ok_or(MALFORMED)?).await,
-        _ => router.read_events(&Request::parse(call)?).await,
-    })
+async fn read(router: &Router, call: &Call, next_read: &mut Option<Box<ReadRequest>>) -> Result<Reply, ErrorReply> {
+    const NO_PAGE: ErrorReply = ErrorReply::fixed("ERR the last MIRROR READ of this connection has returned no page: name a position");
+    if call.spec.name != "mirror|read" {
+        return Ok(router.read_events(&Request::parse(call)?).await);
+    }
+    let (last, argument) = (next_read.take(), &call.arguments[2]);
+    let mut request =
+        if argument == NEXT { last.ok_or(NO_PAGE)? } else { Box::new(ReadRequest::decode(argument.clone()).ok_or(MALFORMED)?) };
+    let page = match router.read_page(*request).await {
+        Ok(page) => page,
+        Err(refusal) => return Ok(refusal),
+    };
+    request.after.id = page.until;
+    *next_read = Some(request);
+    Ok(Reply::Bulk(page.encode()))
 }

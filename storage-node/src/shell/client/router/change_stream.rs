@@ -126,7 +126,7 @@ impl Router {
     }
 
     /// Serves a mirror. An idle table answers with a later position, by which the standby knows its lag.
-    pub async fn read_page(&self, ReadRequest { slots, standby, after, until }: ReadRequest) -> Reply {
+    pub async fn read_page(&self, ReadRequest { slots, standby, after, until }: ReadRequest) -> Result<Page, Reply> {
         let mut reader = self.reader_at(slots, Audience::Mirror { source: after.stream, standby }, after.id);
         let [tick, last] =
             [limits::MIRROR_WAIT_MILLIS, limits::OVERTIME_MILLIS].map(|millis| deadline::after(Duration::from_millis(millis)));
@@ -137,7 +137,7 @@ impl Router {
             let (changes, passed) = (reader.cursor.take(usize::MAX, until), reader.cursor.passed().min(until));
             if !changes.is_empty() || goal.is_some_and(|goal| passed >= goal) || deadline::has_come(last) {
                 self.keep_reader(reader);
-                return Reply::Bulk(Page { level: self.routes().catalog().feature_level, until: passed, changes }.encode());
+                return Ok(Page { level: self.routes().catalog().feature_level, until: passed, changes });
             }
             if goal.is_none() && deadline::has_come(tick) {
                 let now_ms = self.host.clock.monotonic_ms().wrapping_add(self.routes().ahead_ms);
@@ -149,9 +149,7 @@ impl Router {
             {
                 reader.cursor.note_applied(hlc_of(head));
             }
-            if let Err(failed) = self.advance(&mut reader, goal.map_or(Hlc::ZERO, hlc_of)).await {
-                return failed.into();
-            }
+            self.advance(&mut reader, goal.map_or(Hlc::ZERO, hlc_of)).await?;
         }
     }
 
