@@ -122,10 +122,10 @@ struct Lane {
     recoveries: u64,
     /// Whether it was read up to the leader's last applied entry.
     is_caught_up: bool,
-    /// Whether its last answer has left entries behind, or has used much of an equal share of the round.
-    is_busy: bool,
-    /// How much log it was last asked for.
-    asked_bytes: u64,
+    /// How fast its log grew within its last answer, in bytes a second.
+    rate: u64,
+    /// Its part of the current round, in bytes.
+    share: u64,
     changes: VecDeque<Change>,
     bytes: usize,
     /// The size of its next entries, if they were read and found no room. Their first change is right behind `after`.
@@ -234,22 +234,15 @@ impl Cursor {
         let (wanted, reached) = (goal.max(waiting.unwrap_or_default()), self.reached.max(waiting));
         // The clocks of idle shards lag, and the next event can be on any other.
         let ahead_ms = if self.is_caught_up() { u64::MAX } else { self.watermark().millis() + limits::READ_AHEAD_MILLIS };
-        let (equal, admitted, free) = (self.equal_share(), self.admitted(), self.round_bytes.saturating_sub(self.waiting_bytes()));
-        let is_half_free = 2 * free > self.round_bytes;
-        let has_room = |lane: &Lane| lane.bytes < equal || (lane.is_busy && is_half_free);
-        let is_admitted = |lane: &Lane| lane.deferred_bytes.is_none() || lane.after <= admitted;
-        let due =
-            Vec::from_iter(self.lanes.iter_mut().filter(|lane| has_room(lane) && is_admitted(lane) && lane.after.millis() <= ahead_ms));
-        // Quiet shards leave half of their shares to the busy ones, which also get those of the shards that are not asked.
-        let busy = due.iter().filter(|lane| lane.is_busy).count();
-        let of_busy = free.saturating_sub((due.len() - busy) * (equal / 2)).checked_div(busy).unwrap_or(0).max(equal);
-        let of_quiet = if of_busy > equal { equal / 2 } else { equal };
-        let ask = |lane: &mut Lane| {
-            lane.asked_bytes = if lane.is_busy { of_busy } else { of_quiet } as u64;
-            let question = Question { after: lane.after, place: lane.place, wanted, reached, bytes: lane.asked_bytes };
+        self.share_round();
+        let admitted = self.admitted();
+        let has_room = |lane: &Lane| (lane.bytes as u64) < lane.share && (lane.deferred_bytes.is_none() || lane.after <= admitted);
+        let is_due = |lane: &&Lane| has_room(lane) && lane.after.millis() <= ahead_ms;
+        let ask = |lane: &Lane| {
+            let question = Question { after: lane.after, place: lane.place, wanted, reached, bytes: lane.share };
             Ask { shard: lane.shard, slots: lane.slots, call: read_log_call(lane.slots.first(), question.encode()) }
         };
-        due.into_iter().map(ask).collect()
+        self.lanes.iter().filter(is_due).map(ask).collect()
     }
 
     /// Deferred lanes up to this HLC are asked again: those that hold up the watermark, and the earliest others that fit.
@@ -272,9 +265,13 @@ impl Cursor {
         heads.map(|(_, head)| *head).min().unwrap_or_default().max(hlc_before(self.merged))
     }
 
-    /// A shard's part of a round if all are busy, in bytes.
-    fn equal_share(&self) -> usize {
-        self.round_bytes / self.lanes.len().max(1)
+    /// Half of a round goes to the shards by their rates, so that all advance equally far in time. The other half is for those that wake up.
+    fn share_round(&mut self) {
+        let weight = |lane: &Lane| u128::from(lane.rate) + 1;
+        let (half, count, total) = (self.round_bytes as u128 / 2, self.lanes.len() as u128, self.lanes.iter().map(weight).sum::<u128>());
+        for lane in &mut self.lanes {
+            lane.share = (half / count + half * weight(lane) / total).max(1) as u64;
+        }
     }
 
     /// Takes a leader's answer. If only the bucket has the next entries, [`Cursor::on_history`] may follow.
@@ -291,8 +288,8 @@ impl Cursor {
             Log::Begins { since, is_empty: true } if self.audience != Audience::Consumer => (lane.after, lane.place) = (since, None),
             Log::Begins { since, .. } => return Err(Stop::Lost(end_of(since))),
             Log::Cut { incarnation, fork_epoch, last, earliest } => {
-                let (index, bytes) = (lane.place.map(|(index, _)| index), lane.asked_bytes);
-                let query = Query { shard, fork_epoch, after: lane.after, index, last, bytes };
+                let index = lane.place.map(|(index, _)| index);
+                let query = Query { shard, fork_epoch, after: lane.after, index, last, bytes: lane.share };
                 return Ok(Some(Archived { incarnation, query, earliest }));
             }
             Log::Entries { last, applied, payloads } => self.on_entries(shard, last, applied, payloads)?,
@@ -312,15 +309,16 @@ impl Cursor {
 
     /// Takes or defers the entries up to an index. A leader gives at least one entry, and the bucket one run, whatever was asked for.
     fn on_entries(&mut self, shard: ShardId, last: u64, applied: Option<Hlc>, payloads: Vec<Bytes>) -> Result<(), Stop> {
-        let (equal, held) = (self.equal_share(), self.waiting_bytes());
+        let held = self.waiting_bytes();
         let Some(lane) = self.lanes.iter_mut().find(|lane| lane.shard == shard) else { return Ok(()) };
         let may_defer = lane.deferred_bytes.take().is_none() && held > 0;
         let size: usize = payloads.iter().map(Bytes::len).sum();
-        let before = (lane.changes.len(), lane.bytes, lane.place);
+        let (before, from_ms) = ((lane.changes.len(), lane.bytes, lane.place), lane.after.millis());
         lane.read(last, payloads, (self.slots, self.audience, self.merged))?;
         (lane.after, lane.is_caught_up) = (lane.after.max(applied.unwrap_or_default()), applied.is_some());
-        (lane.is_busy, self.reached) = (!lane.is_caught_up || size > equal / 4, self.reached.max(applied));
-        if may_defer && size as u64 > lane.asked_bytes && held + size > self.waiting_bytes_max {
+        lane.rate = size as u64 * 1_000 / (lane.after.millis() - from_ms).max(1);
+        self.reached = self.reached.max(applied);
+        if may_defer && size as u64 > lane.share && held + size > self.waiting_bytes_max {
             lane.defer(before);
         }
         Ok(())
@@ -371,8 +369,8 @@ impl Lane {
             place: None,
             recoveries: 0,
             is_caught_up: false,
-            is_busy: true,
-            asked_bytes: 0,
+            rate: 0,
+            share: 0,
             changes: VecDeque::new(),
             bytes: 0,
             deferred_bytes: None,

@@ -1,6 +1,6 @@
 //! The bounds of the change stream's readers. A node with little memory has lower ones: see `shell/client/router/cursors/memory.rs`.
 
-/// How much log a cursor reads in one round, in bytes. Its busy shards get most of this, and each gets at least one entry or archived run.
+/// How much log a cursor reads in one round, in bytes. Its shards share this, the busy ones more, and each gets at least one entry or archived run.
 pub const ROUND_BYTES: usize = 2 << 20;
 
 /// The same on the smallest nodes.

@@ -115,30 +115,33 @@ fn large_runs_of_the_bucket_come_in_order_and_few_at_a_time() {
     assert_eq!(times, Vec::from_iter(69..=100));
 }
 
-#[test]
-fn one_busy_shard_among_many_gets_half_of_each_round() {
-    let (routes, entries) = (routes(64), 20_000);
-    let (entry_bytes, mut taken) = (flush(routes[0].slots, 1).len() as u64, Vec::new());
-    let round_bytes = 4_096 * entry_bytes;
+/// How far 12 rounds of 16,384 entries bring a cursor, in milliseconds. One of 64 shards logs an entry in each, and the others one in so many.
+fn progress_beside(period_ms: u64) -> u64 {
+    let routes = routes(64);
+    let entry_bytes = flush(routes[0].slots, 1).len() as u64;
+    let round_bytes = 16_384 * entry_bytes;
     let mut cursor = Cursor::new(SlotRange::ALL, Audience::Consumer, StreamId::ZERO).with_limits(round_bytes as usize, usize::MAX);
-    for _ in 0..10 {
+    for _ in 0..12 {
         let mut asked_bytes = 0;
         for ask in cursor.asks(&Vec::from_iter(&routes), Hlc::ZERO) {
             let Question { place, bytes, .. } = Question::decode(&ask.call.arguments[1]).expect("it decodes");
-            let (first, end) = (place.map_or(0, |(index, _)| index), if ask.shard == ShardId(7) { entries } else { 0 });
-            let last = end.min(first + bytes / entry_bytes);
-            let payloads = (first..last).map(|index| flush(ask.slots, index + 1)).collect();
-            // The idle shards stay close enough to be asked in each round.
-            let applied = (last == end).then(|| Hlc::from_millis(if end == 0 { taken.len() as u64 + 4_096 } else { entries }));
-            cursor
-                .on_answer(ask.shard, Answer { stream: 1, recoveries: 0, log: Log::Entries { last, applied, payloads } })
-                .expect("it decodes");
+            let (first, period_ms) = (place.map_or(0, |(index, _)| index), if ask.shard == ShardId(7) { 1 } else { period_ms });
+            let last = first + bytes / entry_bytes;
+            let payloads = (first..last).map(|index| flush(ask.slots, (index + 1) * period_ms)).collect();
+            let log = Log::Entries { last, applied: None, payloads };
+            cursor.on_answer(ask.shard, Answer { stream: 1, recoveries: 0, log }).expect("it decodes");
             asked_bytes += bytes;
         }
         assert!(asked_bytes <= round_bytes, "a round asks for {asked_bytes} bytes");
         cursor.merge();
-        taken.extend(cursor.take(usize::MAX, StreamId::MAX).iter().map(|change| change.id.millis()));
+        while !cursor.take(usize::MAX, StreamId::MAX).is_empty() {}
     }
-    assert!(taken.len() >= 9 * 2_048, "ten rounds bring {} changes", taken.len());
-    assert_eq!(taken, Vec::from_iter(1..=taken.len() as u64));
+    cursor.passed().millis()
+}
+
+#[test]
+fn a_busy_shard_among_many_gets_a_share_by_its_rate() {
+    // Equal shares would bring it 3,072 ms far.
+    let reached = [1_000_000, 200].map(progress_beside);
+    assert!(reached[0] > 80_000 && reached[1] > 30_000, "{reached:?}");
 }
