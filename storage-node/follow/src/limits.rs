@@ -35,8 +35,8 @@ pub const MIRROR_REST: Duration = Duration::from_millis(500);
 /// The number of pages that a mirror asks for before the first has come. Each has up to a few MiB, and the link holds them.
 pub const MIRROR_PAGES_AHEAD: usize = 8;
 
-/// Maximum number of pages that have arrived and wait for the mirror's next round.
-pub const MIRROR_PAGES_WAITING: usize = 2;
+/// Maximum number of pages that have arrived and wait for the mirror's next round. With few, the pages under way would each wait for a round.
+pub const MIRROR_PAGES_WAITING: usize = 2 * MIRROR_PAGES_AHEAD;
 
 /// A mirror takes no further page while it holds changes of this size that the standby lacks, in bytes.
 pub const MIRROR_WINDOW_BYTES: usize = 8 << 20;

@@ -17,6 +17,7 @@ use read_ahead::ReadAhead;
 use std::{
     sync::mpsc::RecvTimeoutError,
     thread::{self, Builder},
+    time::Duration,
 };
 use strata_client::{
     Result,
@@ -55,8 +56,6 @@ struct Mirror<'a> {
     /// A node applies the batches of one connection in turn, so several share the shards.
     standby: [Cluster<'a>; MIRROR_WRITERS],
     ahead: Option<(Window, ReadAhead)>,
-    /// Runs since the last window was begun. A source of an older release ends each at once.
-    since_window: Option<Timer>,
     since_round: Timer,
 }
 
@@ -65,7 +64,7 @@ pub fn run(Arguments { servers }: &Arguments) -> Result<()> {
     log(format_args!("mirroring {} to {}", servers.source()?, servers.target()?));
     let (source, target) = (|| servers.source(), || servers.target());
     let (source, standby) = (Cluster::new(&source, "Source"), [(); MIRROR_WRITERS].map(|()| Cluster::new(&target, "Standby")));
-    let mut mirror = Mirror { source, standby, ahead: None, since_window: None, since_round: Timer::start() };
+    let mut mirror = Mirror { source, standby, ahead: None, since_round: Timer::start() };
     let (mut last, mut reported) = (None, Timer::start());
     loop {
         let (Ok(now) | Err(now)) = mirror.step();
@@ -78,6 +77,8 @@ pub fn run(Arguments { servers }: &Arguments) -> Result<()> {
             let _ = mirror.standby[0].call(&[Request::new("MIRROR REPORT 0").text(reason).text(message)]);
         }
         if reason != FOLLOWING {
+            // A server may close them while they are idle.
+            mirror.standby[1..].iter_mut().for_each(Cluster::disconnect);
             pause(if is_new { POLL } else { MIRROR_REST });
         }
     }
@@ -89,50 +90,54 @@ impl Mirror<'_> {
         let (own, following) = (self.standby[0].status()?, condition(FOLLOWING, "the standby follows its source"));
         self.ahead.take_if(|(window, _)| !window.slide(&own));
         if !Window::needs_plan(&own)
-            && let Some(batches) = self.fill_window(&own)
+            && let Some(batches) = self.fill_window(&own, false)
         {
             return self.apply(&batches).map(|()| following);
         }
-        let pass = match plan(&own, &self.source.status()?).map_err(|trouble| condition(&format!("{trouble:?}"), trouble))? {
+        let sources = self.source.connect_for_pages().and_then(|()| self.source.status());
+        // A forced promotion may follow, so the standby gets all that has arrived.
+        if sources.is_err()
+            && let Some(batches) = self.fill_window(&own, true)
+        {
+            self.apply(&batches)?;
+        }
+        let pass = match plan(&own, &sources?).map_err(|trouble| condition(&format!("{trouble:?}"), trouble))? {
             Plan::Idle => return Ok(condition("Primary", "this table takes writes, and the other cluster is its standby")),
             Plan::AwaitPromotion => {
                 return Ok(condition("AwaitingPromotion", "this table is demoted, and the other one is a standby: promote one of them"));
             }
             Plan::Pass(pass) => pass,
         };
-        self.ahead.take_if(|_| pass.is_draining());
-        if let Some(batches) = self.fill_window(&own) {
+        if let Some(batches) = self.fill_window(&own, pass.is_draining()) {
             return self.apply(&batches).map(|()| following);
         }
         let read = self.source.call(&[Request::new("MIRROR READ").bytes(&pass.read.encode())])?;
         let page = read.first().and_then(Reply::bytes).and_then(Page::decode).ok_or_else(|| self.source.unreadable())?;
         let batches = pass.batches(&page);
-        if let Some(window) = Window::new(&pass, page).filter(|_| self.since_window.is_none_or(|since| since.elapsed() >= PROGRESS)) {
-            self.ahead = self.source.take_connection().and_then(|connection| Some((window, ReadAhead::start(connection).ok()?)));
-            self.since_window = Some(Timer::start());
-        }
+        self.ahead =
+            Window::new(&pass, &own, page).and_then(|window| Some((window, ReadAhead::start(self.source.take_for_reading_ahead()?).ok()?)));
         self.apply(&batches).map(|()| following)
     }
 
-    /// Takes the pages that arrive until the next round is due, and cuts the window. None if there is none, or its reads have ended.
-    fn fill_window(&mut self, own: &[ShardStatus]) -> Option<Vec<Batch>> {
+    /// Takes the pages that arrive until the next round is due, and cuts the window. None if there is no window, or it has just ended: it is
+    /// empty, and its source is demoted or fails.
+    fn fill_window(&mut self, own: &[ShardStatus], is_draining: bool) -> Option<Vec<Batch>> {
         let (window, pages) = self.ahead.as_mut()?;
         // Each round writes to every shard, also to those that only get a later position.
-        let (round, mut has_page) = (MIRROR_ROUND.max(MIRROR_ROUND_PER_SHARD * own.len() as u32), false);
+        let round = if is_draining { Duration::ZERO } else { MIRROR_ROUND.max(MIRROR_ROUND_PER_SHARD * own.len() as u32) };
+        let (mut is_idle, mut is_ending) = (window.bytes() == 0 && !is_draining, is_draining);
         while window.bytes() < MIRROR_WINDOW_BYTES {
-            let is_idle = !has_page && window.bytes() == 0;
-            match pages.next(if is_idle { MIRROR_REST } else { round.saturating_sub(self.since_round.elapsed()) }) {
+            match pages.next(if std::mem::take(&mut is_idle) { MIRROR_REST } else { round.saturating_sub(self.since_round.elapsed()) }) {
                 Ok(page) => window.push(page),
-                Err(RecvTimeoutError::Timeout) => break,
-                Err(RecvTimeoutError::Disconnected) => {
-                    self.ahead = None;
-                    return None;
+                Err(error) => {
+                    is_ending |= error == RecvTimeoutError::Disconnected;
+                    break;
                 }
             }
-            has_page = true;
         }
         self.since_round = Timer::start();
-        Some(window.batches(own))
+        self.ahead.take_if(|(window, _)| is_ending && window.bytes() == 0);
+        self.ahead.as_ref().map(|(window, _)| window.batches(own))
     }
 
     /// The batches of a shard follow each other, and go by one connection.

@@ -9,7 +9,7 @@ use strata_client::{
     endpoint::Endpoint,
     wire::{Reply, Request},
 };
-use strata_kv::format::mirror::ShardStatus;
+use strata_kv::format::mirror::{NEXT, NO_PAGE, ShardStatus};
 
 /// One of the two clusters.
 pub struct Cluster<'a> {
@@ -18,16 +18,32 @@ pub struct Cluster<'a> {
     /// The beginning of the reasons that blame it.
     side: &'static str,
     connection: Option<(Endpoint, Connection)>,
+    /// Whether the node of that connection knows `MIRROR READ NEXT`.
+    reads_ahead: bool,
 }
 
 impl<'a> Cluster<'a> {
     pub fn new(endpoint: &'a (dyn Fn() -> Result<Endpoint> + Sync), side: &'static str) -> Cluster<'a> {
-        Cluster { endpoint, side, connection: None }
+        Cluster { endpoint, side, connection: None, reads_ahead: false }
     }
 
-    /// Gives its connection away. The next call opens another.
-    pub fn take_connection(&mut self) -> Option<Connection> {
-        self.connection.take().map(|(_, connection)| connection)
+    /// Connects, unless it is connected, and finds out whether the node lets a mirror read ahead.
+    pub fn connect_for_pages(&mut self) -> Outcome<()> {
+        if self.connection.is_none() {
+            let (endpoint, mut connection) = self.connect()?;
+            let reply = connection.call(&Request::new("MIRROR READ").words(NEXT)).map_err(|error| self.broken(&endpoint, &error))?;
+            (self.connection, self.reads_ahead) = (Some((endpoint, connection)), reply.error() == Some(NO_PAGE.text()));
+        }
+        Ok(())
+    }
+
+    /// Gives its connection away, if it can read ahead. The next call then opens another.
+    pub fn take_for_reading_ahead(&mut self) -> Option<Connection> {
+        self.connection.take_if(|_| self.reads_ahead).map(|(_, connection)| connection)
+    }
+
+    pub fn disconnect(&mut self) {
+        self.connection = None;
     }
 
     pub fn status(&mut self) -> Outcome<Vec<ShardStatus>> {

@@ -30,6 +30,9 @@ pub const MALFORMED: ErrorReply = ErrorReply::fixed("ERR the argument of MIRROR 
 /// The argument of MIRROR READ that asks for the page behind the connection's last one. A mirror can send it before it has that page.
 pub const NEXT: &str = "NEXT";
 
+/// The connection has no such page. A release without [`NEXT`] answers [`MALFORMED`] instead.
+pub const NO_PAGE: ErrorReply = ErrorReply::fixed("ERR the last MIRROR READ of this connection has returned no page: name a position");
+
 /// A shard's answer to MIRROR STATUS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ShardStatus {

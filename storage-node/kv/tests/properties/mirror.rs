@@ -114,7 +114,7 @@ fn a_window_brings_each_shard_what_it_lacks_and_ends_where_one_falls_behind_it()
             until: end_of(source.hlc),
             changes: source.changes[from..].to_vec(),
         };
-        let mut window = Window::new(&pass, page(&source, read)).expect("the pass has no end");
+        let mut window = Window::new(&pass, &statuses(&mut standby), page(&source, read)).expect("the pass has no end");
         for step in 0..210 {
             let shards = statuses(&mut standby);
             assert!(window.slide(&shards), "seed {seed}");

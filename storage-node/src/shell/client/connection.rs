@@ -30,7 +30,7 @@ use crate::{
     shell::runtime::deadline,
 };
 use bytes::{Bytes, BytesMut};
-use input::{Input, MEMORY_LIMIT};
+use input::{Input, MEMORY_LIMIT, is_http};
 pub use lasting::SessionMemory;
 use observers::Tracker;
 use record::Timer;
@@ -111,12 +111,6 @@ impl Pipeline {
         }
         std::mem::take(&mut self.waiting)
     }
-}
-
-/// Whether a request is the beginning of an HTTP request. A web page may have a browser send one here, with commands in its body; Redis ends such a
-/// connection, too.
-fn is_http(name: &[u8]) -> bool {
-    name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
 }
 
 /// Serves a connection until the client leaves or breaks the protocol.

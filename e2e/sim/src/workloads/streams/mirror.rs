@@ -49,8 +49,8 @@ enum Stage {
     Begin,
     OwnStatus(Vec<Sent>),
     SourceStatus(Vec<ShardStatus>, Vec<Sent>),
-    /// Since when.
-    Read(Pass, u64),
+    /// For which shards it was planned, and since when it reads.
+    Read(Pass, Vec<ShardStatus>, u64),
     /// It reads a page for the window, which has slid to these shards.
     ReadAhead(Vec<ShardStatus>, u64),
     Apply(Vec<Batch>, Vec<Sent>),
@@ -141,19 +141,26 @@ impl Mirror {
                 Some((Err(trouble), sources)) => {
                     return Err(Check::Mirror.says(format!("the mirror finds {trouble:?} without cause: {shards:?} follow {sources:?}")));
                 }
-                Some((Ok(Plan::Pass(pass)), _)) if self.window.is_some() && !pass.is_draining() => Some(Stage::ReadAhead(shards, cx.now())),
-                Some((Ok(Plan::Pass(pass)), _)) => Some(self.begin_pass(cx, cluster, source, pass)),
+                Some((Ok(Plan::Pass(pass)), _)) if self.window.is_some() && (!pass.is_draining() || cx.rng.streams.bool()) => {
+                    Some(Stage::ReadAhead(shards, cx.now()))
+                }
+                Some((Ok(Plan::Pass(pass)), _)) => {
+                    self.open_reader(cx, cluster, source, pass.read);
+                    Some(Stage::Read(pass, shards, cx.now()))
+                }
                 _ => None,
             },
-            Stage::Read(pass, since) => Some(match self.read_page(cx, cluster, committed, router, (pass.read.until, since), floor_ms)? {
-                Some(page) => {
-                    let batches = pass.batches(&page);
-                    self.window = Window::new(&pass, page).filter(|_| cx.rng.streams.bool());
-                    send_batches(cx, cluster, router, own, batches)
-                }
-                None if self.reader.is_none() => Stage::Begin,
-                None => Stage::Read(pass, since),
-            }),
+            Stage::Read(pass, shards, since) => {
+                Some(match self.read_page(cx, cluster, committed, router, (pass.read.until, since), floor_ms)? {
+                    Some(page) => {
+                        let batches = pass.batches(&page);
+                        self.window = Window::new(&pass, &shards, page).filter(|_| cx.rng.streams.bool());
+                        send_batches(cx, cluster, router, own, batches)
+                    }
+                    None if self.reader.is_none() => Stage::Begin,
+                    None => Stage::Read(pass, shards, since),
+                })
+            }
             Stage::ReadAhead(shards, since) => {
                 let page = self.read_page(cx, cluster, committed, router, (StreamId::MAX, since), floor_ms)?;
                 self.window.as_mut().map(|window| match page {
@@ -174,13 +181,12 @@ impl Mirror {
         Ok(next.unwrap_or_default())
     }
 
-    fn begin_pass(&mut self, cx: &mut Context, cluster: &Cluster, source: TableId, pass: Pass) -> Stage {
-        let ReadRequest { slots, standby, after, .. } = pass.read;
+    fn open_reader(&mut self, cx: &mut Context, cluster: &Cluster, source: TableId, read: ReadRequest) {
+        let ReadRequest { slots, standby, after, .. } = read;
         let audience = Audience::Mirror { source: after.stream, standby };
         let kept = self.reader.take().filter(|reader| reader.cursor.continues(slots, audience, after.id));
         let reader = kept.unwrap_or_else(|| Reader::new(source, slots, audience, after.id, router::any_node(cx, cluster)));
         (self.reader.insert(reader).position, self.window) = (after.id, None);
-        Stage::Read(pass, cx.now())
     }
 
     /// What a node does for MIRROR READ.

@@ -34,13 +34,10 @@ fn size_of_all(changes: &[Change]) -> usize {
 }
 
 impl Window {
-    /// Begins with the page of a pass. None if that pass must stop somewhere.
-    pub fn new(pass: &Pass, page: Page) -> Option<Window> {
-        (!pass.is_draining() && pass.read.until == StreamId::MAX).then(|| Window {
-            read: pass.read,
-            bytes: size_of_all(&page.changes),
-            page,
-        })
+    /// Begins with the page of a pass that was planned for these shards. None if it leaves one out, or must stop somewhere.
+    pub fn new(pass: &Pass, standby: &[ShardStatus], page: Page) -> Option<Window> {
+        let is_open = pass.shards.len() == standby.len() && !pass.is_draining() && pass.read.until == StreamId::MAX;
+        is_open.then(|| Window { read: pass.read, bytes: size_of_all(&page.changes), page })
     }
 
     /// Whether the source may be demoted for this standby, which only a new [plan](super::plan) finds out.

@@ -14,7 +14,7 @@ use strata_kv::{
     connection::consumer::{self, Request},
     format::{
         change_stream,
-        mirror::{MALFORMED, NEXT, ReadRequest},
+        mirror::{MALFORMED, NEXT, NO_PAGE, ReadRequest},
     },
 };
 use tokio::time::Instant;
@@ -81,7 +81,6 @@ impl Connection {
 }
 
 async fn read(router: &Router, call: &Call, next_read: &mut Option<Box<ReadRequest>>) -> Result<Reply, ErrorReply> {
-    const NO_PAGE: ErrorReply = ErrorReply::fixed("ERR the last MIRROR READ of this connection has returned no page: name a position");
     if call.spec.name != "mirror|read" {
         return Ok(router.read_events(&Request::parse(call)?).await);
     }

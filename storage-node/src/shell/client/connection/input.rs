@@ -232,6 +232,12 @@ impl Input {
     }
 }
 
+/// Whether a request is the beginning of an HTTP request. A web page may have a browser send one here, with commands in its body; Redis ends such a
+/// connection, too.
+pub(super) fn is_http(name: &[u8]) -> bool {
+    name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
