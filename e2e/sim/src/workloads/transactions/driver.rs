@@ -44,7 +44,7 @@ pub(super) struct Driver {
     renewal: u64,
     deadline: u64,
     verdict: Option<Verdict>,
-    /// The Holds of the current attempt at the transaction. The network delivers them once more after a stall.
+    /// The Holds that the driver has sent since the transaction last began. The network delivers them once more after a stall.
     holds: Vec<Request>,
     has_stalled: bool,
     /// A node that is to recover an intent while its Decide is under way, which must be safe at any time.
