@@ -107,7 +107,7 @@ scenario: ## Scenarios over real processes, by parts of their names: `make scena
 sim: ## Seeds of the simulation: `make sim SEEDS=1000`, from `SEED_BASE=…` on; `SEED=…` tells one, `SCHEDULE=FILE` plays a kept one, `OPERATORS=1` has operators in all
 	@e2e/needs build go
 	$(BUILD) --bin strata-sim
-	@exec "$(CARGO_TARGET_DIR)/debug/strata-sim" $(if $(SCHEDULE),replay "$(SCHEDULE)",$(if $(SEED),tell --seed "$(SEED)" $(if $(OPERATORS),--operators),run $(if $(OPERATORS),--operators) $(if $(SLABS),--slabs) $(if $(TRANSACTIONS),--transactions) $(if $(LOAD_MOVES),--load-moves) --seeds $(or $(SEEDS),100) $(if $(SEED_BASE),--seed-base "$(SEED_BASE)")))
+	@exec "$(CARGO_TARGET_DIR)/debug/strata-sim" $(if $(SCHEDULE),replay "$(SCHEDULE)",$(if $(SEED),tell --seed "$(SEED)" $(if $(OPERATORS),--operators),run $(if $(OPERATORS),--operators) $(if $(SLABS),--slabs) $(if $(TRANSACTIONS),--transactions) $(if $(LOAD_MOVES),--load-moves) $(if $(STANDBYS),--standbys) --seeds $(or $(SEEDS),100) $(if $(SEED_BASE),--seed-base "$(SEED_BASE)")))
 
 .PHONY: trials
 trials: ## Repeat the scenarios in which processes crash, with fresh seeds: `make trials TRIALS=6`, or `ONLY=restore` for others

@@ -297,7 +297,7 @@ spec:
                     - name
                     type: object
                   sourceStoreRef:
-                    description: KVObjectStore with which the nodes read the archive that is restored. Set it to the KVRestore's store if that has another endpoint, or its bucket needs other credentials. Remove it once the KVRestore is `Independent`. A change restarts the nodes one by one. By default, the nodes read with the store of `spec.archive`.
+                    description: KVObjectStore with which the nodes read the archive that is restored. Set it to the KVRestore's store if that has another endpoint, or its bucket needs other credentials. Remove it once the KVRestore is `Independent`, unless a `mirror.seed` reads from it. A change restarts the nodes one by one. By default, the nodes read with the store of `spec.archive`.
                     nullable: true
                     properties:
                       name:
@@ -494,6 +494,29 @@ spec:
                         type: string
                     required:
                     - name
+                    type: object
+                  seed:
+                    description: Lets a standby of `spec.tables` copy its source again when it cannot follow it, while all other tables go on. Needs feature level 13. By default, such a standby stays as it is.
+                    nullable: true
+                    properties:
+                      discard:
+                        description: Confirms that a seed may drop data which only this standby holds. Copy it from `status.mirror.tables[].seed.confirmation`. It counts only for the data that the standby holds then. By default, the standby keeps such data and waits.
+                        maxLength: 16
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'mirror.seed.discard is not a confirmation: copy it from status.mirror.tables, in quotes'
+                          rule: self.matches('^[0-9a-f]{16}$')
+                      path:
+                        description: Path of the other cluster's archive, such as `shop/orders`. It is read from the store of `spec.bootstrap.sourceStoreRef`, or without that field from the store of `spec.archive`.
+                        maxLength: 512
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'mirror.seed.path is not a path: write that of the other cluster''s archive, such as shop/orders'
+                          rule: self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')
+                    required:
+                    - path
                     type: object
                   tls:
                     description: 'TLS to the other cluster. Write `tls: {}` to trust the public certificate authorities. By default, the mirror connects without TLS.'
@@ -3240,6 +3263,29 @@ spec:
                           required:
                           - name
                           type: object
+                        seed:
+                          description: Lets a standby of `spec.tables` copy its source again when it cannot follow it, while all other tables go on. Needs feature level 13. By default, such a standby stays as it is.
+                          nullable: true
+                          properties:
+                            discard:
+                              description: Confirms that a seed may drop data which only this standby holds. Copy it from `status.mirror.tables[].seed.confirmation`. It counts only for the data that the standby holds then. By default, the standby keeps such data and waits.
+                              maxLength: 16
+                              nullable: true
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'mirror.seed.discard is not a confirmation: copy it from status.mirror.tables, in quotes'
+                                rule: self.matches('^[0-9a-f]{16}$')
+                            path:
+                              description: Path of the other cluster's archive, such as `shop/orders`. It is read from the store of `spec.bootstrap.sourceStoreRef`, or without that field from the store of `spec.archive`.
+                              maxLength: 512
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'mirror.seed.path is not a path: write that of the other cluster''s archive, such as shop/orders'
+                                rule: self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')
+                          required:
+                          - path
+                          type: object
                         tls:
                           description: 'TLS to the other cluster. Write `tls: {}` to trust the public certificate authorities. By default, the mirror connects without TLS.'
                           nullable: true
@@ -3597,6 +3643,9 @@ spec:
             - fieldPath: .changes
               message: 'mirror needs the table''s change stream: set changes to true'
               rule: '!has(self.mirror) || (has(self.changes) && self.changes)'
+            - fieldPath: .mirror
+              message: 'the default table cannot be seeded: keep its standby in a table of spec.tables, or remove mirror.seed'
+              rule: '!has(self.mirror) || !has(self.mirror.seed)'
             - fieldPath: .archive.localLogBound
               message: 'spec.archive.localLogBound is more than half of spec.storage.size: lower it, or leave it out for a quarter of the volume'
               rule: '!has(self.archive) || !has(self.archive.localLogBound) || !isQuantity(self.archive.localLogBound) || !isQuantity(self.storage.size) || quantity(self.archive.localLogBound).add(quantity(self.archive.localLogBound)).compareTo(quantity(self.storage.size)) <= 0'
@@ -3902,7 +3951,7 @@ spec:
                           nullable: true
                           type: string
                         id:
-                          description: Id of the table's change stream. A restore or a load begins another one.
+                          description: Id of the table's change stream. A restore, a load or a seed begins another one.
                           nullable: true
                           type: string
                         lagSeconds:
@@ -3933,6 +3982,110 @@ spec:
                           - Promoting
                           - Demoting
                           type: string
+                        seed:
+                          description: The seed that is to replace a standby which cannot follow.
+                          nullable: true
+                          properties:
+                            confirmation:
+                              description: The value of `mirror.seed.discard` that the seed waits for.
+                              nullable: true
+                              type: string
+                            failures:
+                              default: 0
+                              description: Number of attempts that have failed. Each doubles the pause before the next.
+                              format: int32
+                              type: integer
+                            message:
+                              default: ''
+                              description: The current step of the seed, and its progress.
+                              type: string
+                            problem:
+                              description: Why the seed is waiting, or why its last attempt failed.
+                              nullable: true
+                              properties:
+                                attempts:
+                                  description: Number of attempts so far.
+                                  format: int32
+                                  type: integer
+                                class:
+                                  description: Error class of the problem, such as `AccessDenied`.
+                                  enum:
+                                  - AccessDenied
+                                  - NoSuchBucket
+                                  - NotFound
+                                  - Dns
+                                  - Tls
+                                  - ClockSkew
+                                  - Throttled
+                                  - Timeout
+                                  - Unreachable
+                                  - NotS3
+                                  - Damaged
+                                  - ForeignOwner
+                                  - ArchiveMissing
+                                  - CheckpointFailing
+                                  - ArchiveFailing
+                                  - VolumesBehind
+                                  - Forked
+                                  - SecretMissing
+                                  - InvalidCertificate
+                                  - CertificateExpiring
+                                  - InvalidUsers
+                                  - ReferenceMissing
+                                  - NodesSilent
+                                  - NoReadyPods
+                                  - ForeignStore
+                                  - AmbiguousBootstrap
+                                  - AmbiguousLineage
+                                  - BucketInUse
+                                  - NothingToRestore
+                                  - TargetBeyondEnd
+                                  - TargetTooEarly
+                                  - QuorumLost
+                                  - ShardsUnavailable
+                                  - ShardsLost
+                                  - StoreQuarantined
+                                  - ReplicaDamaged
+                                  - MachineGone
+                                  - UnderReplicated
+                                  - SecondZoneMissing
+                                  - DiskFull
+                                  - DiskSlow
+                                  - CopyTooSlow
+                                  - ReplicaStopped
+                                  - WrongVersion
+                                  - ObjectRejected
+                                  - NameConflict
+                                  - InvalidSchedule
+                                  - InvalidTable
+                                  - InvalidSplit
+                                  - InvalidDurability
+                                  - RecoveryRefused
+                                  - Superseded
+                                  - Internal
+                                  type: string
+                                message:
+                                  description: What is wrong, and what to do about it.
+                                  type: string
+                                retryable:
+                                  description: Whether the operator retries automatically.
+                                  type: boolean
+                                since:
+                                  description: When the problem was first seen.
+                                  format: date-time
+                                  type: string
+                              required:
+                              - attempts
+                              - class
+                              - message
+                              - retryable
+                              - since
+                              type: object
+                            source:
+                              default: ''
+                              description: Id of the stream that the table will follow.
+                              type: string
+                          type: object
                         table:
                           default: ''
                           description: Name of the table.

@@ -20,7 +20,9 @@ pub use balance::{Balance, LeaderBalance};
 pub use cleanup::{CleanupStatus, Hold, HoldState, HoldStatus};
 pub use durability::{Acknowledge, DurabilityPolicy};
 pub use integrity::{QuarantineStatus, Scrub, ScrubStatus};
-pub use mirror::{CurrentRole, DEFAULT_TABLE, Mirror, MirrorLocal, MirrorStatus, MirrorTls, Role, StreamSpec, StreamStatus};
+pub use mirror::{
+    CurrentRole, DEFAULT_TABLE, Mirror, MirrorLocal, MirrorSeed, MirrorStatus, MirrorTls, Role, SeedProgress, StreamSpec, StreamStatus,
+};
 pub use quota::Quota;
 pub use recovery::{LostQuorum, RecoveredShard, Repair};
 pub use split::{SplitPolicy, SplitStatus};
@@ -111,6 +113,7 @@ use std::collections::BTreeMap;
     validation = mirror::has_level_for_changes(),
     validation = mirror::standby_has_mirror(),
     validation = mirror::mirror_has_changes(),
+    validation = mirror::default_table_has_no_seed(),
     validation = leaves_room_for_data()
 )]
 pub struct KVClusterSpec {
@@ -621,7 +624,7 @@ pub struct Bootstrap {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore_ref: Option<Reference>,
     /// KVObjectStore with which the nodes read the archive that is restored. Set it to the KVRestore's store if that has another endpoint,
-    /// or its bucket needs other credentials. Remove it once the KVRestore is `Independent`. A change restarts the nodes one by one. By
+    /// or its bucket needs other credentials. Remove it once the KVRestore is `Independent`, unless a `mirror.seed` reads from it. A change restarts the nodes one by one. By
     /// default, the nodes read with the store of `spec.archive`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_store_ref: Option<Reference>,

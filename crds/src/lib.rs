@@ -62,10 +62,10 @@ pub use cluster::{
     AccessStatus, Acknowledge, AddingArchive, Amounts, Archive, Auth, Balance, Bootstrap, BootstrapPolicy, Checkpoint, ClientTls,
     ClusterPhase, ColdRequests, CurrentRole, DEFAULT_TABLE, DeclaredState, DeletionPolicy, DurabilityPolicy, FeatureLevelStatus,
     ImagePullPolicy, KVCluster, KVClusterSpec, KVClusterStatus, LeaderBalance, Limits, LoadProgress, LostQuorum, MemberState, MemberStatus,
-    Mirror, MirrorLocal, MirrorStatus, MirrorTls, NetworkPolicySettings, OnStoreDown, PodTemplate, QuarantineStatus, ReadFrom, Reads,
-    RecoveredShard, RecoveryStatus, Repair, Resources, RestoreProgress, Role, RolloutStatus, Scrub, ScrubStatus, ShardsStatus, Slots,
-    SourceDependency, SplitPolicy, SplitStatus, Storage, StreamSpec, StreamStatus, TablePhase, TableSpec, TableStatus, TableTiering,
-    Tiering, TieringStatus, TlsMode, Transactions, Update, VolumePolicy, WorkStatus,
+    Mirror, MirrorLocal, MirrorSeed, MirrorStatus, MirrorTls, NetworkPolicySettings, OnStoreDown, PodTemplate, QuarantineStatus, ReadFrom,
+    Reads, RecoveredShard, RecoveryStatus, Repair, Resources, RestoreProgress, Role, RolloutStatus, Scrub, ScrubStatus, SeedProgress,
+    ShardsStatus, Slots, SourceDependency, SplitPolicy, SplitStatus, Storage, StreamSpec, StreamStatus, TablePhase, TableSpec, TableStatus,
+    TableTiering, Tiering, TieringStatus, TlsMode, Transactions, Update, VolumePolicy, WorkStatus,
 };
 pub use cluster::{ArchiveLocation, ArchiveStatus, CleanupStatus, Hold, HoldState, HoldStatus, Quota};
 pub use condition::{Condition, ErrorClass, JobPhase, Problem, time_of_millis};

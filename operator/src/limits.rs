@@ -249,3 +249,9 @@ pub const MIRROR_POSITION_SECONDS_MAX: u64 = 30;
 
 /// Minimum change of a standby's lag for which the status is written, in seconds. Every write calls for a pass.
 pub const MIRROR_LAG_STEP_SECONDS: u64 = 2;
+
+/// The pause after a seed has failed, in seconds. Each attempt reads a whole table, usually from another region.
+pub const SEED_RETRY_SECONDS: i64 = 300;
+
+/// Maximum number of times that further failures double that pause.
+pub const SEED_RETRY_DOUBLINGS_MAX: i32 = 6;

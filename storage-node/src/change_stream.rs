@@ -6,9 +6,9 @@
 //!                   watermark
 //! ```
 //!
-//! A change is handed out once every shard was read up to its HLC. Only applied entries move the watermark: a clock, or a promise that is not in
-//! the log, would not bind the next leader. So even a deposed leader's answer is true. A shard that holds others up is told the highest HLC
-//! that they have applied, and moves its own there whatever its clock shows: at once, or in real time if keys expire on the way.
+//! A change is handed out once every shard was read up to its HLC. Only applied entries, and promises that a quorum has kept, move the
+//! watermark: a clock would not bind the next leader. So even a deposed leader's answer is true. A shard that holds others up is told the highest HLC
+//! that they have reached, and moves its own there whatever its clock shows: at once, or in real time if keys expire on the way.
 //!
 //! A cursor is only a cache. It can be made anew from its position on any node.
 
@@ -117,6 +117,8 @@ struct Lane {
     slots: SlotRange,
     /// Every entry up to this HLC was read.
     after: Hlc,
+    /// The shard will write nothing more up to this HLC.
+    closed: Hlc,
     /// The last index that was read, and the number of forced recoveries before it.
     place: Option<(u64, u64)>,
     recoveries: u64,
@@ -187,6 +189,11 @@ impl Cursor {
     /// Every shard was read up to this HLC.
     pub fn watermark(&self) -> Hlc {
         self.lanes.iter().map(|lane| lane.after).min().unwrap_or(hlc_before(self.merged))
+    }
+
+    /// No shard will write anything more up to this HLC.
+    pub fn closed(&self) -> Hlc {
+        self.lanes.iter().map(|lane| lane.closed).min().unwrap_or_default()
     }
 
     /// Whether the next round can bring only what is written meanwhile.
@@ -316,6 +323,7 @@ impl Cursor {
         let (before, from_ms) = ((lane.changes.len(), lane.bytes, lane.place), lane.after.millis());
         lane.read(last, payloads, (self.slots, self.audience, self.merged))?;
         (lane.after, lane.is_caught_up) = (lane.after.max(applied.unwrap_or_default()), applied.is_some());
+        lane.closed = lane.closed.max(applied.unwrap_or_default());
         lane.rate = size as u64 * 1_000 / (lane.after.millis() - from_ms).max(1);
         self.reached = self.reached.max(applied);
         if may_defer && size as u64 > lane.share && held + size > self.waiting_bytes_max {
@@ -366,6 +374,7 @@ impl Lane {
             shard: route.shard,
             slots: route.slots,
             after,
+            closed: Hlc::ZERO,
             place: None,
             recoveries: 0,
             is_caught_up: false,

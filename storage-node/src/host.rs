@@ -43,13 +43,13 @@ pub use files::{FilesDone, FilesWork, ReplayError, count_foreign, digest, pack, 
 pub use machine::{Machine, MachineId, ReportPart};
 pub use mail::{Mail, Mailbox};
 pub use peer_message::{
-    DiskGossip, Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, PeerMessage, ShardSize, SyncGossip,
+    DiskGossip, Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, PeerMessage, Promise, ShardSize, SyncGossip,
 };
 pub use placement::Placement;
 pub use settings::{HostSettings, SlowDiskTimes, Stores, TierSettings};
 pub use shard::{
     ChangeContext, Departure, DiskRead, DiskReadDone, DiskReadReturn, FIRST_GENERATION, Grant, Leased, LogRead, Made, Making, PrefetchJob,
-    Prefetched, ReadLease, ReadValue, Recovery, TermHistory, merge_appends, opened, request_of, unreadable,
+    Prefetched, PromiseBound, ReadLease, ReadValue, Recovery, TermHistory, merge_appends, opened, request_of, unreadable,
 };
 
 use crate::clock::Moment;

@@ -1,7 +1,7 @@
 //! Change streams, standbys and their mirrors: `changes`, `role` and `mirror` of each table, and `status.mirror`.
 
 use super::{DeclaredState, KVClusterSpec, KVClusterStatus};
-use crate::{Reference, SecretKeyReference};
+use crate::{Problem, Reference, SecretKeyReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::{KubeSchema, core::Rule};
 use schemars::JsonSchema;
@@ -43,6 +43,29 @@ pub struct Mirror {
     /// How the mirror reaches its own cluster. You need it only with `spec.tls.secretRef` or `spec.tls.clientCASecretRef`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub local: Option<MirrorLocal>,
+    /// Lets a standby of `spec.tables` copy its source again when it cannot follow it, while all other tables go on. Needs feature level 13.
+    /// By default, such a standby stays as it is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<MirrorSeed>,
+}
+
+/// Where a standby finds a copy of its source. It takes one by itself if it is empty, or if a load has replaced its source.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MirrorSeed {
+    /// Path of the other cluster's archive, such as `shop/orders`. It is read from the store of `spec.bootstrap.sourceStoreRef`, or without
+    /// that field from the store of `spec.archive`.
+    #[schemars(length(min = 1, max = 512))]
+    #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9._-]+(/[A-Za-z0-9._-]+)*$')")
+        .message("mirror.seed.path is not a path: write that of the other cluster's archive, such as shop/orders"))]
+    pub path: String,
+    /// Confirms that a seed may drop data which only this standby holds. Copy it from `status.mirror.tables[].seed.confirmation`. It counts
+    /// only for the data that the standby holds then. By default, the standby keeps such data and waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16))]
+    #[x_kube(validation = Rule::new("self.matches('^[0-9a-f]{16}$')")
+        .message("mirror.seed.discard is not a confirmation: copy it from status.mirror.tables, in quotes"))]
+    pub discard: Option<String>,
 }
 
 /// TLS to the other cluster.
@@ -99,6 +122,13 @@ pub(super) fn mirror_has_changes() -> Rule {
     Rule::new("!has(self.mirror) || (has(self.changes) && self.changes)")
         .message("mirror needs the table's change stream: set changes to true")
         .field_path(".changes")
+}
+
+/// The default table holds the catalog, and cannot be replaced.
+pub(super) fn default_table_has_no_seed() -> Rule {
+    Rule::new("!has(self.mirror) || !has(self.mirror.seed)")
+        .message("the default table cannot be seeded: keep its standby in a table of spec.tables, or remove mirror.seed")
+        .field_path(".mirror")
 }
 
 /// Without one, an empty standby would fill itself from the other cluster's default table.
@@ -171,7 +201,7 @@ pub struct StreamStatus {
     pub table: String,
     /// The role that its shards have now.
     pub role: CurrentRole,
-    /// Id of the table's change stream. A restore or a load begins another one.
+    /// Id of the table's change stream. A restore, a load or a seed begins another one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     /// Id of the stream that a standby follows. Right after a demotion, this is its own.
@@ -187,6 +217,27 @@ pub struct StreamStatus {
     pub reason: String,
     /// What the reason means, and what to do about it.
     pub message: String,
+    /// The seed that is to replace a standby which cannot follow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seed: Option<SeedProgress>,
+}
+
+/// Progress of a seed.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SeedProgress {
+    /// Id of the stream that the table will follow.
+    pub source: String,
+    /// The value of `mirror.seed.discard` that the seed waits for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub confirmation: Option<String>,
+    /// Number of attempts that have failed. Each doubles the pause before the next.
+    pub failures: i32,
+    /// The current step of the seed, and its progress.
+    pub message: String,
+    /// Why the seed is waiting, or why its last attempt failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub problem: Option<Problem>,
 }
 
 impl StreamStatus {
@@ -198,6 +249,8 @@ impl StreamStatus {
     pub const PROMOTION_PENDING: &'static str = "PromotionPending";
     /// The reason of a standby that is being promoted without its mirror.
     pub const FORCED_PROMOTION: &'static str = "ForcedPromotion";
+    /// The reason of a standby whose seed goes on.
+    pub const SEEDING: &'static str = "Seeding";
     /// The reason of a standby whose manifest names no role.
     pub const ROLE_MISSING: &'static str = "RoleMissing";
 
@@ -211,7 +264,7 @@ impl StreamStatus {
         };
         format!(
             "table {} may lack the writes that the old primary acknowledged after {since}; the old primary is not fenced: move its clients, \
-             and clone it anew before it becomes a standby",
+             and seed or clone it anew before it becomes a standby",
             self.table
         )
     }

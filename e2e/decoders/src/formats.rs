@@ -48,6 +48,7 @@ pub const FORMATS: &[Format] = &[
     format("the descriptor of a tablet", Disk, &["storage-node/testdata/format/v1/json.txt"], "descriptors"),
     format("the backlog of a tablet", Disk, &["storage-node/archive/testdata/format/v1/backlogs.txt"], "backlogs"),
     format("the term history of a tablet", Disk, &["storage-node/testdata/format/v1/term_histories.txt"], "term_histories"),
+    format("the bound of a voter's promises", Disk, &["storage-node/testdata/format/v1/promise_bounds.txt"], "promise_bounds"),
     Format {
         name: "the largest row of a tablet",
         place: Disk,

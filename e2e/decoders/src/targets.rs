@@ -50,6 +50,7 @@ pub static TARGETS: &[Target] = &[
     disk::DESCRIPTORS,
     disk::REPLICA_RECORDS,
     disk::TERM_HISTORIES,
+    disk::PROMISE_BOUNDS,
     disk::BACKLOGS,
     disk::SYNC_HISTORIES,
     disk::IDENTITIES,

@@ -49,12 +49,19 @@ struct Tally {
     told: Option<Instant>,
 }
 
+fn is_skipped(seeds: Seeds, Run { options, .. }: &Run) -> bool {
+    (seeds.only_slabs && options.slabs.is_none())
+        || (seeds.only_transactions && !options.reaches_transactions())
+        || (seeds.only_load_moves && !options.moves_by_load())
+        || (seeds.only_standbys && !options.has_pair())
+}
+
 /// Plays new seeds, judges every history, and says what was seen; schedules of what was found are written below `keep`. Whether no promise was
 /// broken. `shows_traces` adds a line with each seed's trace. Unless it `shrinks`, a schedule is written as it was drawn.
 pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Result<bool, Failure> {
     silence_panics();
     checker::prepare()?;
-    let Seeds { first, count, by_operators, only_slabs, only_transactions, only_load_moves, .. } = seeds;
+    let Seeds { first, count, by_operators, .. } = seeds;
     let operators = if by_operators { " OPERATORS=1" } else { "" };
     say(format!("sim: SEED_BASE={first} SEEDS={count}{operators}"));
     let (tally, pace, begun) = (Mutex::new(Tally::default()), Pace::new(seeds), Instant::now());
@@ -62,8 +69,7 @@ pub fn run(seeds: Seeds, keep: &Path, shows_traces: bool, shrinks: bool) -> Resu
     pace.over(|seed| {
         let story = Story::of(seed);
         let run = if by_operators { story.by_operators(seed, None) } else { story.run(seed, None) };
-        let lacks_load_moves = only_load_moves && !run.options.moves_by_load();
-        if (only_slabs && run.options.slabs.is_none()) || (only_transactions && !run.options.reaches_transactions()) || lacks_load_moves {
+        if is_skipped(seeds, &run) {
             return true;
         }
         let outcome = judge_seed(seed, &run, folder.path());
@@ -155,7 +161,7 @@ fn say_damage(counts: &[Counts]) {
 fn say_streams(counts: &[Counts]) {
     let sum = |figure: fn(&StreamCounts) -> u64| counts.iter().map(|counts| figure(&counts.streams)).sum::<u64>();
     say(format!(
-        "sim: stream_seeds={} events={} resets={} bucket_reads={} changes_lost={} mirrored={} staged={} switchovers={}",
+        "sim: stream_seeds={} events={} resets={} bucket_reads={} changes_lost={} mirrored={} staged={} switchovers={} standby_seeds={}",
         sum(|streams| u64::from(streams.events > 0)),
         sum(|streams| streams.events),
         sum(|streams| streams.resets),
@@ -164,6 +170,7 @@ fn say_streams(counts: &[Counts]) {
         sum(|streams| streams.mirrored),
         sum(|streams| streams.staged),
         sum(|streams| streams.switchovers),
+        sum(|streams| streams.seeds),
     ));
 }
 

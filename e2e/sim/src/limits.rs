@@ -105,3 +105,9 @@ pub(crate) const FENCED_BOUND: u64 = 120 * SECOND;
 
 /// Maximum time until the volume of a deleted machine is replaced, in simulated microseconds: less than `spec.repair.after`.
 pub(crate) const REPLACED_BOUND: u64 = 55 * SECOND;
+
+/// Where clocks go wild, the writers of a pair rest at the end of each such period, in simulated microseconds. Its shards then live on promises.
+pub(crate) const WRITERS_PERIOD: u64 = 8 * SECOND;
+
+/// The length of that rest.
+pub(crate) const WRITERS_REST: u64 = 1_200 * MILLI;

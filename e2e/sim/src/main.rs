@@ -44,6 +44,9 @@ enum What {
         /// Skip the seeds in which leaders do not move by load.
         #[arg(long)]
         load_moves: bool,
+        /// Skip the seeds without a standby.
+        #[arg(long)]
+        standbys: bool,
         /// Print the hash of each seed's trace. A refactoring leaves all of them as they were.
         #[arg(long)]
         traces: bool,
@@ -111,7 +114,7 @@ fn schedules() -> PathBuf {
 
 fn main() -> Result<ExitCode, Failure> {
     let is_well = match Arguments::parse().what {
-        What::Run { seeds, seed_base, threads, operators, slabs, transactions, load_moves, traces, no_shrink, keep } => {
+        What::Run { seeds, seed_base, threads, operators, slabs, transactions, load_moves, standbys, traces, no_shrink, keep } => {
             let by_clock = || SystemTime::UNIX_EPOCH.elapsed().map_or(1, |since| since.as_nanos() as u64);
             let first = seed_base.unwrap_or_else(by_clock);
             campaign::run(
@@ -123,6 +126,7 @@ fn main() -> Result<ExitCode, Failure> {
                     only_slabs: slabs,
                     only_transactions: transactions,
                     only_load_moves: load_moves,
+                    only_standbys: standbys,
                 },
                 &keep,
                 traces,

@@ -169,7 +169,19 @@ impl Planted {
     pub fn needs_streams(self) -> bool {
         use Mistake::{DuplicateRun, FreezeEmitted, PositionApart, StandbyExpires, StreamAwaitsClocks, WatermarkFromClock};
         matches!(self.rule(), Some(DuplicateRun | FreezeEmitted | PositionApart | StandbyExpires | StreamAwaitsClocks | WatermarkFromClock))
-            || matches!(self.rule(), Some(Mistake::WindowPassesShard | Mistake::WindowRepeatsChanges))
+            || matches!(self.rule(), Some(Mistake::WindowPassesShard | Mistake::WindowRepeatsChanges | Mistake::PositionOverstated))
+            || matches!(self.rule(), Some(Mistake::SidesUnmirrored | Mistake::PromiseBeforeApply | Mistake::PromotedBehindSource))
+            || self.needs_slower_successor()
+            || self.needs_seeds()
+    }
+
+    fn needs_seeds(self) -> bool {
+        matches!(self.rule(), Some(Mistake::SeedPassesCut | Mistake::SeedTakesRole))
+    }
+
+    /// Whether it can only show where a leader's clock is behind that of the one before.
+    pub(crate) fn needs_slower_successor(self) -> bool {
+        matches!(self.rule(), Some(Mistake::PromiseUnkept | Mistake::PromisesForgotten | Mistake::VoteWithoutPromise))
     }
 
     fn needs_archived_splits(self) -> bool {
@@ -268,6 +280,7 @@ impl Planted {
             || matches!(self.rule(), Some(Mistake::ArchiveAwaitsClocks | Mistake::JoinedStoresKept | Mistake::PublishedRestoreAbandoned))
             || self.needs_archived_splits()
             || self.needs_slabs()
+            || self.needs_seeds()
             || self.needs_table()
             || self.rule().is_some_and(|rule| of_tier.contains(&rule))
     }

@@ -140,4 +140,6 @@ pub struct StreamCounts {
     pub staged: u64,
     /// Planned switchovers that were completed.
     pub switchovers: u64,
+    /// Seeds that became standbys.
+    pub seeds: u64,
 }

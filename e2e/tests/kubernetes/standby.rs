@@ -1,7 +1,9 @@
-//! Two regions, each with its own S3 server. The east writes the default table, and the west the table `carts`.
+//! Two regions, each with its own S3 server. The east writes the default table, and the west the table `carts`. The east also loads the table
+//! `features`.
 //!
 //! `STRATA_OUTAGE_SECONDS=600` keeps the link between them down for that long.
 
+mod seeds;
 mod traffic;
 
 use crate::{plugin::strata, world::World};
@@ -34,6 +36,8 @@ const DELAY: Duration = Duration::from_millis(50);
 const TABLES: [&str; 2] = ["default", "carts"];
 const USERS: &str = "user default on >secret ~* &* +@all
 user carts on >secret table=carts ~* &* +@all
+user features on >secret table=features ~* &* +@all
+user features-reader on >secret table=features %R~* +mirror|status +mirror|read
 user default-reader on >secret %R~* +mirror|status +mirror|read
 user carts-reader on >secret table=carts %R~* +mirror|status +mirror|read
 ";
@@ -74,11 +78,14 @@ pub async fn a_standby_follows_from_afar_and_takes_over(world: &mut World) -> Re
     pair.measure_lag().await?;
     pair.cut_link().await?;
     pair.switch_over().await?;
+    pair.load_nightly(world).await?;
     pair.force().await?;
+    pair.seed_old_primary().await?;
 
     tokio::try_join!(pair.east.cluster.delete(), pair.west.cluster.delete())?;
     pair.east.cluster.delete_claims().await?;
     world.remove(&pair.west.cluster).await?;
+    world.kube.delete(&["kvload", "--all"]).await?;
     world.kube.delete(&["kvrestore/seed", "kvobjectstore/s3-west", "secret/regions", "secret/east-ca", "secret/west-ca"]).await
 }
 

@@ -1,5 +1,8 @@
 //! A primary and its standby in two clusters, with `strata-follow mirror` between them. Roles are ordered by hand.
 
+mod retries;
+mod seeds;
+
 use crate::{
     changes::{position, read_all},
     follow::servers::{ALL_TYPES, AWKWARD, Client, ORDINARY, hold_the_same, write},
@@ -98,7 +101,10 @@ async fn until_reason(cluster: &ProcessCluster, reason: &str, words: &str) -> Re
 
 async fn until_caught_up(standby: &ProcessCluster) -> Result<(), Failure> {
     let now_ms = unix_millis();
-    until_reported(standby, "the standby has all writes so far", |shards| shards.iter().all(|shard| shard.position_ms > now_ms)).await
+    let has_all = |shards: &[StreamReport]| {
+        shards[0].table.is_some_and(|table| table.position_ms > now_ms) || shards.iter().all(|shard| shard.position_ms > now_ms)
+    };
+    until_reported(standby, "the standby has all writes so far", has_all).await
 }
 
 #[test]
@@ -161,6 +167,29 @@ fn a_mirror_that_keeps_up_asks_its_source_only_for_pages() -> Result<(), Failure
             until_caught_up(west).await?;
         }
         assert_eq!(plans(&mut source).await?, before);
+        hold_the_same(&[port(east)], port(west)).await
+    })
+}
+
+#[test]
+fn several_mirrors_serve_a_table_and_its_idle_shards_log_nothing() -> Result<(), Failure> {
+    play_pair("several_mirrors_serve_a_table_and_its_idle_shards_log_nothing", Options::one_node(32), async |east, west, _| {
+        let (_mirror, mut source) = (mirror(east, west)?, Client::connect(port(east)).await?);
+        source.repeat(200, "APPEND spread:# #").await?;
+        until_caught_up(west).await?;
+        let entries = async |cluster: &ProcessCluster| -> u64 {
+            let view = cluster.view().await;
+            cluster.shards().into_iter().flat_map(|shard| view.replicas(shard)).map(|(_, replica)| replica.applied).sum()
+        };
+        let (before, start) = ([entries(east).await, entries(west).await], Instant::now());
+        for _ in 0..20 {
+            source.run("INCR busy").await?;
+            until_caught_up(west).await?;
+        }
+        // An idle shard of the standby stores its position now and then.
+        let allowed = 20 + 32 * (1 + start.elapsed().as_millis() as u64 / strata_kv::limits::MIRROR_IDLE_MILLIS);
+        let logged = [entries(east).await - before[0], entries(west).await - before[1]];
+        assert!(logged.iter().all(|logged| *logged <= allowed), "20 writes took {logged:?} entries");
         hold_the_same(&[port(east)], port(west)).await
     })
 }

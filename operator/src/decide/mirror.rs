@@ -11,9 +11,10 @@ use crate::{
 use std::collections::BTreeMap;
 use strata_base::{SlotRange, StreamRole, TableId};
 use strata_crds::{
-    ClusterPhase, CurrentRole, DEFAULT_TABLE, ErrorClass, KVClusterStatus, MirrorStatus, StreamSpec, StreamStatus, time_of_millis,
+    ClusterPhase, CurrentRole, DEFAULT_TABLE, ErrorClass, KVClusterStatus, MirrorStatus, SeedProgress, StreamSpec, StreamStatus,
+    time_of_millis,
 };
-use strata_node_api::{MirrorReport, ShardRole, StreamReport, TableState};
+use strata_node_api::{MirrorReport, ShardRole, StreamReport, TablePosition, TableState};
 
 /// The condition of clusters that have a mirror.
 pub const MIRRORING: &str = "Mirroring";
@@ -29,20 +30,39 @@ pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
     for stream in tables.iter().filter(|stream| matches!(stream.role, CurrentRole::Promoting | CurrentRole::Demoting)) {
         status.waiting.push(format!("the role of table {} is changing", stream.table));
     }
+    let lag_seconds = tables.iter().filter_map(|stream| stream.lag_seconds).max();
+    status.mirror = (!tables.is_empty()).then_some(MirrorStatus { lag_seconds, tables });
+    set_condition(seen, status);
+}
+
+/// Puts the progress of a seed in the place of the mirror's own words.
+pub(super) fn show_seed(seen: &Observation, status: &mut KVClusterStatus, table: &str, seed: SeedProgress) {
+    let Some(stream) = status.mirror.iter_mut().flat_map(|mirror| &mut mirror.tables).find(|stream| stream.table == table) else { return };
+    if seed.confirmation.is_none() {
+        StreamStatus::SEEDING.clone_into(&mut stream.reason);
+    }
+    (stream.message, stream.seed) = (seed.message.clone(), Some(seed));
+    set_condition(seen, status);
+}
+
+fn set_condition(seen: &Observation, status: &mut KVClusterStatus) {
+    let tables = status.mirror.iter().flat_map(|mirror| &mirror.tables);
     let is_well = |stream: &StreamStatus| [StreamStatus::FOLLOWING, StreamStatus::PRIMARY].contains(&&stream.reason[..]);
     // Two primaries have an alert of their own, which the trouble of another table must not hide.
     let rank = |stream: &&StreamStatus| (stream.reason != "TwoPrimaries", is_well(stream), stream.role == CurrentRole::Primary);
-    if let Some(worst) = tables.iter().filter(|stream| !stream.reason.is_empty()).min_by_key(rank) {
+    if let Some(worst) = tables.filter(|stream| !stream.reason.is_empty()).min_by_key(rank) {
         let value = if is_well(worst) { status::TRUE } else { status::FALSE };
         let message = format!("table {}: {}", worst.table, worst.message);
-        status.conditions.push(status::condition(seen, MIRRORING, value, &worst.reason, &message));
+        let condition = status::condition(seen, MIRRORING, value, &worst.reason, &message);
+        match status.conditions.iter_mut().find(|condition| condition.type_ == MIRRORING) {
+            Some(earlier) => *earlier = condition,
+            None => status.conditions.push(condition),
+        }
     }
-    let lag_seconds = tables.iter().filter_map(|stream| stream.lag_seconds).max();
-    status.mirror = (!tables.is_empty()).then_some(MirrorStatus { lag_seconds, tables });
 }
 
 /// What the newest leader of each shard of a table says, in the order of slots.
-fn reports<'a>(seen: &'a Observation, name: &str) -> Vec<(SlotRange, &'a StreamReport)> {
+pub(super) fn reports<'a>(seen: &'a Observation, name: &str) -> Vec<(SlotRange, &'a StreamReport)> {
     let named = tables::catalog(seen).named(name, TableState::Serving).map(|table| table.id);
     let table = if name == DEFAULT_TABLE { Some(TableId::DEFAULT) } else { named };
     let Some(life) = seen.state().map(Life::of) else { return Vec::new() };
@@ -73,8 +93,11 @@ fn of_table(seen: &Observation, spec: &StreamSpec<'_>, old: Option<&StreamStatus
     };
     // A shard that does not report is as far as the table was before.
     let before = old.filter(|_| !is_complete).and_then(|old| old.position.clone());
-    let lags = standbys.iter().map(|shard| (shard.lag_millis / 1_000).cast_signed());
     let slowest = standbys.iter().min_by_key(|shard| shard.position_ms);
+    // An idle shard is further than the position that it has stored.
+    let reported = standbys.first().and_then(|first| first.table.filter(|_| standbys.iter().all(|shard| shard.follows == first.follows)));
+    let TablePosition { position_ms, lag_millis } = reported.unwrap_or(TablePosition { position_ms: 0, lag_millis: u64::MAX });
+    let lags = standbys.iter().map(|shard| (shard.lag_millis.min(lag_millis) / 1_000).cast_signed());
     let mut stream = StreamStatus {
         table: spec.table.to_owned(),
         role,
@@ -82,7 +105,9 @@ fn of_table(seen: &Observation, spec: &StreamSpec<'_>, old: Option<&StreamStatus
         follows: slowest.and_then(|shard| shard.follows.clone()),
         lag_seconds: lags.chain(before.iter().map(|time| seen.now.duration_since(time.0).as_secs().max(0))).max(),
         // Kubernetes stores whole seconds.
-        position: slowest.map(|shard| time_of_millis(shard.position_ms / 1_000 * 1_000)).into_iter().chain(before).min(),
+        position: slowest.map(|shard| time_of_millis(shard.position_ms.max(position_ms) / 1_000 * 1_000)).into_iter().chain(before).min(),
+        // It counts failures, so it outlasts a pass that does not come to the tables.
+        seed: old.and_then(|old| old.seed.clone()),
         ..StreamStatus::default()
     };
     (stream.reason, stream.message) = reason(seen, spec, &stream, shards.first().and_then(|(_, shard)| shard.mirror.as_ref()));

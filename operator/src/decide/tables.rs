@@ -3,6 +3,7 @@
 //! ```text
 //! a table is declared, and none serves            stage an empty one
 //! a KVLoad is wanted                              stage one that it fills                       (load.rs)
+//! a standby cannot follow its source              stage a copy of the source                    (seed.rs)
 //! a staged one is whole, and in the bucket        it serves, and the one before it closes: one version
 //! a staged one is not wanted, or cannot start     drop it
 //! a table is declared Dropped                     it closes
@@ -14,20 +15,22 @@
 //! Nodes refuse a version that does not follow theirs, so a pass that is repeated or late changes nothing.
 
 mod durability;
+mod fill;
 mod load;
 mod quotas;
 mod report;
+mod seed;
 mod split;
 mod streams;
 mod tiering;
 mod transactions;
 
-pub(super) use load::question;
 pub use quotas::WITHIN_QUOTAS;
 pub use split::LOAD_SPREAD;
 
 use super::{begin, orders, status};
 use crate::{
+    bucket::Question,
     decision::Decision,
     life::{self, Life},
     limits::{LOST_SILENCE_MILLIS, SHARDS_MAX},
@@ -67,6 +70,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     let first = life::ours(seen, life).flat_map(|(_, report)| &report.shards).find(|held| tables::is_first(held));
     // Without a word from the first shard an empty catalog may only be one that nobody reports.
     let Some(first) = first.filter(|_| decision.status.phase == ClusterPhase::Running) else { return };
+    decision.status.mirror.iter_mut().flat_map(|mirror| &mut mirror.tables).for_each(|stream| stream.seed = None);
     let catalog = tables::catalog(seen);
     let mut pass = Pass { seen, life, view, decision, catalog, next: catalog.clone(), loads: BTreeMap::new() };
     pass.next.feature_level = super::versions::next_level(seen, life, pass.decision);
@@ -88,6 +92,7 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
     }
     tables::active(seen).filter(|spec| catalog.tables.iter().all(|table| table.name != spec.name)).for_each(|spec| pass.create(spec));
     pass.begin_loads();
+    pass.begin_seeds();
     pass.declare_users();
     pass.declare_durability();
     pass.declare_tiering();
@@ -108,6 +113,11 @@ pub(super) fn go_on(seen: &Observation, life: &Life, view: &View, decision: &mut
         pass.wait("a change of tables, shards, users or the feature level is being agreed and archived".to_owned());
         pass.order(first.shard, format!("catalog version {}", catalog.version), OrderKind::ChangeCatalog { catalog });
     }
+}
+
+/// What to ask the bucket for the loads and the seeds that may begin.
+pub(super) fn question(seen: &Observation) -> Option<Question> {
+    load::question(seen).or_else(|| seed::question(seen))
 }
 
 /// The number of shards of each named table. One that a load is replacing counts once, with the higher number.
@@ -169,6 +179,8 @@ impl<'a> Pass<'a> {
         let is_declared = tables::active(self.seen).any(|spec| spec.name == table.name);
         if !is_declared || self.awaits_level(&table.name) || table.shards.iter().any(|shard| self.cannot_start(shard)) {
             self.drop_table(table.id);
+        } else if let Some(seed) = table.load.as_ref().and_then(|load| load.seed.as_ref()) {
+            self.go_on_seeding(table, seed);
         } else if let Some(load) = &table.load {
             self.go_on_loading(table, load);
         } else if self.is_whole(table) {

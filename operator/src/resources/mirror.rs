@@ -31,8 +31,8 @@ use strata_crds::{ClientTls, KVCluster, Mirror, MirrorLocal};
 const LABEL_MIRROR: &str = "strata.dev/mirror";
 /// The file in a volume with a password.
 const PASSWORD: &str = "password";
-/// A mirror holds one page of changes at a time.
-const REQUESTS: [(&str, &str); 2] = [("cpu", "50m"), ("memory", "64Mi")];
+/// The pod holds some tens of MiB for each of its up to four mirrors while they catch up.
+const REQUESTS: [(&str, &str); 2] = [("cpu", "50m"), ("memory", "128Mi")];
 /// How long a mirror stays on a machine that has failed, in seconds. By default, Kubernetes would let the standby lag for five minutes.
 const FAILED_MACHINE_SECONDS: i64 = 10;
 

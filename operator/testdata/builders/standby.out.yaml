@@ -247,7 +247,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    strata.dev/fingerprint: be84a42c5e7d0fcb
+    strata.dev/fingerprint: 9fe025ef592aa0ac
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -297,7 +297,7 @@ spec:
         resources:
           requests:
             cpu: 50m
-            memory: 64Mi
+            memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -379,7 +379,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   annotations:
-    strata.dev/fingerprint: 5e8e8807a62866d8
+    strata.dev/fingerprint: f831fd27544158a5
   labels:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/managed-by: strata-operator
@@ -428,7 +428,7 @@ spec:
         resources:
           requests:
             cpu: 50m
-            memory: 64Mi
+            memory: 128Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

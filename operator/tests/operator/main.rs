@@ -21,6 +21,7 @@ mod repair;
 mod restorable;
 mod routine;
 mod schedules;
+mod seeds;
 mod sizes;
 mod splits;
 mod standby;

@@ -45,7 +45,7 @@ fn standby() -> Observation {
 }
 
 fn says(reason: &str) -> Option<MirrorReport> {
-    Some(MirrorReport { reason: reason.to_owned(), message: String::new() })
+    Some(MirrorReport { reason: reason.to_owned(), message: String::new(), source: None })
 }
 
 fn report(seen: &mut Observation, change: impl Fn(&mut StreamReport)) {
@@ -142,7 +142,7 @@ fn a_running_load_fails_when_its_table_becomes_a_standby() {
     seen.cluster.spec.tables = vec![yaml("{name: carts, shards: 1}")];
     (0..3).for_each(|_| pass(&mut seen));
     let source = ArchivePlace { store: String::new(), bucket: String::new(), path: String::new() };
-    let load = Some(Load { request: "monday".to_owned(), source, build: IncarnationId(7) });
+    let load = Some(Load { request: "monday".to_owned(), source, build: IncarnationId(7), seed: None });
     for catalog in seen.reports.values_mut().flat_map(|report| &mut report.tables).map(|tables| &mut tables.catalog) {
         catalog.last_table = TableId(2);
         catalog.tables.push(Table { id: TableId(2), state: TableState::Staged, load: load.clone(), ..catalog.tables[0].clone() });

@@ -19,6 +19,7 @@ use std::{fmt, str::FromStr};
 /// | 10 | backups record where the log of each shard ends, retention forgets ended processes |
 /// | 11 | rows in slabs |
 /// | 12 | transactions across shards |
+/// | 13 | idle shards log nothing for a change stream, standbys get locks and replies, a table is seeded from another cluster |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -29,7 +30,7 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(12);
+    pub const NEWEST: FeatureLevel = FeatureLevel(13);
 
     /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
     pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
@@ -83,6 +84,14 @@ impl FeatureLevel {
     pub const TRANSACTIONS: FeatureLevel = FeatureLevel(12);
     /// The catalog may give tables quotas. Older builds refuse the field.
     pub const QUOTAS: FeatureLevel = FeatureLevel(12);
+    /// Voters keep the time that an idle leader promises to the readers of its stream. Older builds would write below it.
+    pub const PROMISES: FeatureLevel = FeatureLevel(13);
+    /// Locks and the replies of ONCE have notes, so that a standby gets them.
+    pub const MIRRORED_SIDES: FeatureLevel = FeatureLevel(13);
+    /// A mirror reports the position of its table, and seldom writes it to idle shards.
+    pub const REPORTED_POSITIONS: FeatureLevel = FeatureLevel(13);
+    /// The load of a table may be a seed from another cluster's archive. Older builds refuse the field.
+    pub const SEEDS: FeatureLevel = FeatureLevel(13);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

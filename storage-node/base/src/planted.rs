@@ -285,6 +285,24 @@ mistakes! {
     WindowPassesShard = "window-passes-shard",
     /// A mirror sends a shard the changes that only a slower one lacks.
     WindowRepeatsChanges = "window-repeats-changes",
+    /// A mirror reports the end of its window as the position of the table, while shards lack changes.
+    PositionOverstated = "position-overstated",
+    /// A standby ignores the locks and the replies of its source.
+    SidesUnmirrored = "sides-unmirrored",
+    /// A promoted standby goes on by its own clock, below the fencing tokens of its source.
+    PromotedBehindSource = "promoted-behind-source",
+    /// A seed follows its source from the time at which it has arrived, and not from its cut.
+    SeedPassesCut = "seed-passes-cut",
+    /// A staged seed takes the role of the table that it is to replace.
+    SeedTakesRole = "seed-takes-role",
+    /// A leader tells readers of a promise that no other voter has kept.
+    PromiseUnkept = "promise-unkept",
+    /// A leader tells readers of a promise before its earlier entries are applied.
+    PromiseBeforeApply = "promise-before-apply",
+    /// A vote does not carry the voter's promises.
+    VoteWithoutPromise = "vote-without-promise",
+    /// A node forgets its promises when it restarts.
+    PromisesForgotten = "promises-forgotten",
     /// After a start, a node takes Raft messages from a peer whose memory it has not checked.
     PeersUnchecked = "peers-unchecked",
     /// Syncs are compared by their numbers alone.

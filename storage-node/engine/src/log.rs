@@ -48,6 +48,8 @@ pub enum LogState {
     Diverged = 5,
     /// The log object by which the replica's shard reached its archived position. Older builds ignore it.
     Anchor = 6,
+    /// A table, and an HLC that no promise of its replicas here exceeds. Any replica of the table may have the highest. From feature level 13 on.
+    Promised = 7,
 }
 
 /// The place of records that belong to no replica.
@@ -55,7 +57,7 @@ const WHOLE_STORE: ShardId = ShardId(u64::MAX);
 
 impl LogState {
     /// Every kind of record that a replica has.
-    pub const ALL: [LogState; 4] = [LogState::HardState, LogState::Replica, LogState::Diverged, LogState::Anchor];
+    pub const ALL: [LogState; 5] = [LogState::HardState, LogState::Replica, LogState::Diverged, LogState::Anchor, LogState::Promised];
 }
 
 /// What to write for one replica, in this order: drop, cut, entries, states.

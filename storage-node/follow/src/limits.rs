@@ -32,6 +32,15 @@ pub const MIRROR_SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The pause of a mirror that has nothing to do, or cannot go on.
 pub const MIRROR_REST: Duration = Duration::from_millis(500);
 
+/// A table has one mirror for each so many shards of its standby. Each mirror has a connection, and so a cursor, of its own at the source.
+pub const SHARDS_PER_MIRROR: usize = 16;
+
+/// Maximum number of mirrors of one table. A node of the source keeps as many cursors in any case.
+pub const MIRRORS_MAX: usize = 4;
+
+/// Minimum time between two reports of the table's position. It adds to the lag that the status shows.
+pub const MIRROR_REPORT: Duration = Duration::from_millis(250);
+
 /// The number of pages that a mirror asks for before the first has come. Each has up to a few MiB, and the link holds them.
 pub const MIRROR_PAGES_AHEAD: usize = 8;
 
@@ -47,5 +56,5 @@ pub const MIRROR_WRITERS: usize = 8;
 /// Minimum time between two rounds of a mirror that keeps up. It adds to the lag, and lets more changes share an entry of the standby.
 pub const MIRROR_ROUND: Duration = Duration::from_millis(50);
 
-/// The same for each shard of the standby, since a round writes an entry to each.
+/// The same for each shard of the standby, since a round asks each for its status, and may write an entry to it.
 pub const MIRROR_ROUND_PER_SHARD: Duration = Duration::from_millis(2);

@@ -20,6 +20,8 @@ pub struct PlannedRestore {
     pub shards: Vec<ShardCut>,
     /// Their tables.
     pub tables: Vec<TableDocument>,
+    /// All tables that the archive remembers, with their own lifetimes.
+    pub all_tables: Vec<TableDocument>,
     /// The level that nodes must support.
     pub feature_level: FeatureLevel,
     /// The last write that is restored.
@@ -75,7 +77,10 @@ impl PlannedRestore {
         };
         let mut shards: Vec<ShardCut> = plan.shards.into_iter().map(cut).collect();
         shards.sort_by_key(|shard| (shard.table, shard.slots));
+        let described =
+            survey.incarnations.get(&plan.parent).and_then(|found| found.newest()).into_iter().flat_map(|newest| &newest.tables);
         PlannedRestore {
+            all_tables: described.cloned().collect(),
             parent: plan.parent,
             shards,
             tables: plan.tables,

@@ -264,6 +264,9 @@ pub const MIRRORED_BYTES_MAX: usize = EFFECT_BYTES_MAX + (2 << 20);
 /// A mirror puts no further command into a MIRROR APPLY beyond this many bytes, so that the standby's loop is not held for long.
 pub const MIRROR_BATCH_BYTES: usize = 256 << 10;
 
+/// How far the stored position of an idle shard of a standby may lag, in milliseconds. A mirror that restarts reads that much again.
+pub const MIRROR_IDLE_MILLIS: u64 = 10_000;
+
 /// Maximum number of keys that one MIRROR APPLY counts and removes, when a flush covers only a part of its shard.
 pub const MIRROR_FLUSH_KEYS_MAX: u64 = 100_000;
 

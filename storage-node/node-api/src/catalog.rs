@@ -148,16 +148,32 @@ pub struct TableShard {
     pub origin: Option<ShardOrigin>,
 }
 
-/// What a table is filled from: an archive that `strata-load` built.
+/// The setting of a table in the archive that holds its [`Load`].
+pub const LOAD_SETTING: &str = "load";
+
+/// What a table is filled from: an archive that `strata-load` built, or that of another cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Load {
-    /// The UID of the KVLoad that asked for it last.
+    /// The UID of the KVLoad that asked for it last; empty for a seed.
     pub request: String,
     /// Where the archive lies.
     pub source: ArchivePlace,
     /// Tells one build at that place from another.
     pub build: IncarnationId,
+    /// None for a build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seed: Option<Seed>,
+}
+
+/// The copy of a table in another cluster, from which a standby follows that table. Streams are named as in reports.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Seed {
+    /// The stream of that table.
+    pub stream: String,
+    /// A standby of this stream holds nothing to keep, as when a load has replaced its table.
+    pub supersedes: Option<String>,
 }
 
 /// What a node knows of tables.
@@ -250,6 +266,7 @@ impl Catalog {
         let may_span = next.feature_level >= FeatureLevel::TRANSACTIONS;
         require(next.cross_shard.is_empty() || may_span, "transactions across shards need feature level 12")?;
         require(next.quotas.is_empty() || next.feature_level >= FeatureLevel::QUOTAS, "quotas need feature level 12")?;
+        require(!next.tables.iter().any(Table::is_seeded) || next.feature_level >= FeatureLevel::SEEDS, "seeds need feature level 13")?;
         require(next.recoveries.starts_with(&self.recoveries), "a forced recovery cannot be taken back")?;
         require(self.last_table <= next.last_table && next.tables.is_sorted_by(|one, other| one.id < other.id), "ids of tables must rise")?;
         require(next.in_state(TableState::Staged).filter(|table| table.load.is_some()).count() <= 1, "two tables would load at once")?;
@@ -268,6 +285,11 @@ impl Catalog {
 }
 
 impl Table {
+    /// Whether it began as the copy of another cluster's table.
+    pub fn is_seeded(&self) -> bool {
+        self.load.as_ref().is_some_and(|load| load.seed.is_some())
+    }
+
     /// The ids of its shards.
     pub fn shard_ids(&self) -> impl Iterator<Item = ShardId> {
         self.shards.iter().map(|shard| shard.shard)

@@ -24,7 +24,8 @@ pub mod sizing;
 mod stream;
 
 pub use catalog::{
-    Catalog, Durability, Load, Quota, Recovery, SHARDS_MAX, Split, SplitPoint, SplitWork, Table, TableShard, TableState, TablesReport,
+    Catalog, Durability, LOAD_SETTING, Load, Quota, Recovery, SHARDS_MAX, Seed, Split, SplitPoint, SplitWork, Table, TableShard,
+    TableState, TablesReport,
 };
 pub use integrity::{DamagedReplica, Integrity, ScrubReport};
 pub use load::{Averages, HOT_KEYS_PATH, HotKey, HotSlot, NodeLoad, ShardLoad};
@@ -38,7 +39,7 @@ pub use report::{
     Frozen, Heard, NodeState, ObjectProblem, Problem, ProblemClass, Progress, Report, RestoreReport, RestoreState, ShardArchive,
     ShardReport, ShardRole, SourceNeed, Survivor, Trust,
 };
-pub use stream::{MirrorReport, STREAMS_SETTING, StreamReport};
+pub use stream::{MirrorReport, STREAMS_SETTING, SourceStream, StreamReport, TablePosition, stream_name};
 
 /// Where a node serves its report.
 pub const REPORT_PATH: &str = "/v1/report";

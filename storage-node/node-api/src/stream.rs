@@ -19,8 +19,21 @@ pub struct StreamReport {
     pub position_ms: u64,
     /// How far that time is behind the leader's, in milliseconds; 0 on a primary.
     pub lag_millis: u64,
+    /// How far the mirror has brought all shards. It tells the shard of slot 0, since the position of an idle shard lags by some seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table: Option<TablePosition>,
     /// What the mirror has said of late. It tells the shard of slot 0.
     pub mirror: Option<MirrorReport>,
+}
+
+/// The position of a whole standby.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct TablePosition {
+    /// Every shard has all changes up to this time, in milliseconds since the Unix epoch.
+    pub position_ms: u64,
+    /// How far that time is behind the leader's, in milliseconds.
+    pub lag_millis: u64,
 }
 
 /// The state of a mirror, in its own words.
@@ -30,4 +43,22 @@ pub struct MirrorReport {
     pub reason: String,
     /// Cause and remedy.
     pub message: String,
+    /// What a mirror that cannot follow has found at its address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<SourceStream>,
+}
+
+/// The stream of a mirror's source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct SourceStream {
+    /// Its id.
+    pub id: String,
+    /// When it began in the first of its shards, in milliseconds since the Unix epoch.
+    pub since_ms: u64,
+}
+
+/// The id of a stream as reports and statuses show it.
+pub fn stream_name(stream: u64) -> String {
+    format!("{stream:016x}")
 }

@@ -45,6 +45,14 @@ pub const IDLE_QUESTIONS_PER_SECOND_MAX: u32 = 4_000;
 /// The least time between two clock ticks of an idle shard that holds up the events of others, in milliseconds.
 pub const TICK_MILLIS: u64 = 50;
 
+/// How far the durable bound of promises reaches ahead, in milliseconds. A voter syncs once in this time. A restart can move a shard's time as far,
+/// so it is less than the error of clocks.
+pub const PROMISE_BOUND_MILLIS: u64 = 400;
+const _: () = assert!(PROMISE_BOUND_MILLIS < strata_archive::limits::CLOCK_ERROR_MS);
+
+/// How long a leader waits for a quorum to keep its promise, in milliseconds. Then it proposes an entry, which a voter without a tablet takes, too.
+pub const PROMISE_PATIENCE_MILLIS: u64 = 1_000;
+
 /// Maximum real time that counts for one such tick while keys are about to expire, in milliseconds. A TTL may have been set at its very end.
 pub const PACED_STEP_MILLIS_MAX: u64 = 200;
 

@@ -12,9 +12,9 @@ pub struct Question {
     pub after: Hlc,
     /// The last index that it has, and [`Answer::recoveries`] at that time. Without it the leader searches its log.
     pub place: Option<(u64, u64)>,
-    /// The asker waits for an entry with this HLC or a later one.
+    /// The asker waits for an entry or a promise with this HLC or a later one.
     pub wanted: Hlc,
-    /// An HLC that some shard of the table has applied. The leader may move its own up to here, whatever its clock shows.
+    /// An HLC that some shard of the table has applied or promised. The leader may move its own up to here, whatever its clock shows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reached: Option<Hlc>,
     /// No further entry is returned beyond this many bytes.

@@ -188,6 +188,11 @@ impl NodeState {
         self.incarnation().and_then(|incarnation| shard.table_in(incarnation)).unwrap_or(TableId::DEFAULT)
     }
 
+    /// Whether a shard's table began as the copy of another cluster's, in whose bucket its cold values may still lie.
+    pub(super) fn is_seeded(&self, shard: ShardId) -> bool {
+        self.routes.catalog().table(self.table_of(shard)).is_some_and(strata_node_api::Table::is_seeded)
+    }
+
     /// Whether a Raft message is reason to create an empty member. The child of a split may need such a member's vote for its first leader.
     /// Any other shard may need it once it has served without that member; before that, the order to create it is on its way.
     pub(super) fn may_create_member(&self, shard: ShardId, message: &Bytes) -> bool {

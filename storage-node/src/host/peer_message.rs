@@ -96,6 +96,10 @@ pub enum PeerMessage {
         /// Those of the round that are in just that term.
         leads: Vec<LeadTerm>,
     },
+    /// The sender wants to tell the readers of its stream that no write will come up to an HLC.
+    Promise(Promise),
+    /// This voter will not let a later leader write up to there.
+    Promised(Promise),
     /// The sender follows these shards, which clients read there: how far are they committed?
     AskCommitted {
         /// The sender's number for this question.
@@ -342,6 +346,15 @@ pub struct LeadTerm {
     pub peer: PeerId,
     /// The leader's term.
     pub term: u64,
+}
+
+/// A leader's promise, as one voter is asked to keep it, or has kept it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Promise {
+    /// The voter, and the leader's term.
+    pub lead: LeadTerm,
+    /// No write will come up to here.
+    pub hlc: Hlc,
 }
 
 /// What a keeper answers to [`PeerMessage::CheckpointAsk`]. It is silent while it lacks entries, or may not write to its store.

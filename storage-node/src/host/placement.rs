@@ -103,6 +103,9 @@ impl Placement {
             | PeerMessage::Health(HealthNotice { shard, .. })
             | PeerMessage::History(HistoryCheck { shard, .. })
             | PeerMessage::Gone { shard, .. } => give(MachineId::Loop(self.loop_of(shard)), message),
+            PeerMessage::Promise(promise) | PeerMessage::Promised(promise) => {
+                give(MachineId::Loop(self.loop_of(promise.lead.shard)), message)
+            }
             PeerMessage::Archived { shard, .. } => give(MachineId::Loop(self.loop_of(shard)), message.of_archive(epoch)),
             PeerMessage::Confirm { round, leads } => {
                 self.split(leads, |lead| lead.shard, |to, leads| give(to, PeerMessage::Confirm { round, leads }))

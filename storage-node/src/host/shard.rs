@@ -37,7 +37,7 @@ pub use lifecycle::{FIRST_GENERATION, shutdown::Departure};
 pub(super) use lifecycle::{Restored, recovery::ArchiveEnd, split_child::Child};
 pub(super) use open_tablet::Origins;
 pub use open_tablet::{Made, Making};
-pub use raft::{append::merge_appends, membership::ChangeContext, terms::TermHistory};
+pub use raft::{append::merge_appends, membership::ChangeContext, promise::PromiseBound, terms::TermHistory};
 pub(super) use read::disk::{HoldCheck, evaluate_read};
 pub use read::{
     disk::{DiskRead, DiskReadDone, DiskReadReturn, Grant},

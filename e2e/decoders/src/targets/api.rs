@@ -53,7 +53,7 @@ fn member(peer: u64, role: MemberRole) -> Member {
 
 pub(super) fn catalog() -> Catalog {
     let source = ArchivePlace { store: "https://s3.example.org".to_owned(), bucket: "archive".to_owned(), path: "loads/monday".to_owned() };
-    let load = Some(Load { request: "5e0c".to_owned(), source, build: IncarnationId(9) });
+    let load = Some(Load { request: "5e0c".to_owned(), source, build: IncarnationId(9), seed: None });
     let shard =
         TableShard { shard: ShardId(8), slots: SlotRange::ALL, members: vec![member(1, MemberRole::Voter)], origin: Some(origin()) };
     let table = Table { id: TableId(2), name: "features".to_owned(), state: TableState::Staged, shards: vec![shard], load };

@@ -20,7 +20,7 @@ use strata_node::{
     agreement::Agreed,
     config::Config,
     descriptor::{Applied, Descriptor, ReplicaRecord},
-    host::TermHistory,
+    host::{PromiseBound, TermHistory},
 };
 use strata_node_api::{Member, MemberRole};
 
@@ -54,6 +54,14 @@ pub(super) const TERM_HISTORIES: Target = Target {
     sources: &["storage-node/src/host/shard/raft/terms.rs"],
     play: |bytes| steady(bytes, |bytes| Some(TermHistory::decode(ShardId(7), &bytes)), |history| history.encode(ShardId(7))),
     samples: || vec![("one_election", [7_u64, 40, 6, 41, 9].map(u64::to_be_bytes).concat())],
+};
+
+pub(super) const PROMISE_BOUNDS: Target = Target {
+    name: "promise_bounds",
+    from: "the Raft log",
+    sources: &["storage-node/src/host/shard/raft/promise.rs"],
+    play: |bytes| steady(bytes, |bytes| PromiseBound::decode(&bytes), PromiseBound::encode),
+    samples: || vec![("one_table", [&7_u32.to_be_bytes()[..], &(40_u64 << 16).to_be_bytes()].concat())],
 };
 
 pub(super) const BACKLOGS: Target = Target {

@@ -56,7 +56,8 @@ fn effects_in(role: StreamRole, requests: impl IntoIterator<Item = Vec<Bytes>>) 
         (MapStore::default(), Overlay::default(), strata_kv::Layout { elements_bytes_max: 0, ..Default::default() });
     let facts = Facts { level: FeatureLevel::NEWEST, stream: 1, may_stream: true, layout, ..Facts::default() };
     let mut view = View::with_facts(&store, &mut overlay, Hlc::from_millis(1), facts);
-    role::settle(&mut view, &Wanted { stream: 1, catalog_version: 1, role: Some(role), cut: None }).expect("a map is readable");
+    role::settle(&mut view, &Wanted { stream: 1, catalog_version: 1, role: Some(role), is_staged_seed: false, cut: None })
+        .expect("a map is readable");
     requests.into_iter().for_each(|words| drop(command::parse(words).expect("it is a call").evaluate(&mut view)));
     view.finish().effects
 }

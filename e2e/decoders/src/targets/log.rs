@@ -26,7 +26,7 @@ use strata_node::{
     host::ChangeContext,
 };
 use strata_node_api::{Member, MemberChange, MemberRole};
-use strata_raft_group::{Change, Configuration, HardState, Message, NoLog, Payload, RaftGroup, Settings, Standing, Start, peek};
+use strata_raft_group::{Change, Configuration, HardState, Message, NoLog, Payload, RaftGroup, Settings, Standing, Start, peek, vote};
 
 pub(super) const RECORDS: Target = Target {
     name: "records",
@@ -101,7 +101,7 @@ pub(super) const MEMBER_CHANGES: Target = Target {
 pub(super) const RAFT_MESSAGES: Target = Target {
     name: "raft_messages",
     from: "other members of a shard",
-    sources: &["storage-node/raft-group/src/wire.rs", "storage-node/raft-group/src/peek.rs"],
+    sources: &["storage-node/raft-group/src/wire.rs", "storage-node/raft-group/src/peek.rs", "storage-node/raft-group/src/vote.rs"],
     play: raft_messages,
     samples: raft_samples,
 };
@@ -213,6 +213,7 @@ fn member_changes(bytes: &[u8]) -> Verdict {
 
 fn raft_messages(bytes: &[u8]) -> Verdict {
     let given = Bytes::copy_from_slice(bytes);
+    assert!(vote::number_of(&vote::with_number(given.clone(), 7)).is_none_or(|number| number == 7), "a vote keeps its number");
     let read = || (peek::is_from_leader(&given), peek::is_vote_request(&given), peek::rewritten(&given));
     let (is_from_leader, is_vote_request, rewritten) = bounded_by(FACTOR, bytes, read);
     let Some(rewritten) = rewritten else { return Verdict::Refused };

@@ -13,7 +13,7 @@ use strata_base::{Epoch, Hlc, IncarnationId, PeerId, ShardId, SlotRange, StoreId
 use strata_kv::{Reply, protocol::publication::Publication};
 use strata_node::{
     clock::{ClusterClock, Moment},
-    host::{DiskGossip, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, ShardSize},
+    host::{DiskGossip, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, Promise, ShardSize},
     routes::{Route, RouteTable, coverage::Notice},
     shell::{
         peer::{forward, wire},
@@ -182,7 +182,9 @@ fn envelope_samples() -> Vec<(&'static str, Vec<u8>)> {
     };
     let all = ("all", envelope(kinds.iter().map(|(_, message)| message.clone()).collect()));
     let later = PeerMessage::CheckpointAsk { shard, number: 3, min_index: 40 }.of_archive(strata_base::ArchiveEpoch(1_700_000_000));
-    kinds.into_iter().chain([("of_archive", later)]).map(|(name, message)| (name, envelope(vec![message]))).chain([all]).collect()
+    let promise = Promise { lead: LeadTerm { shard, peer, term: 9 }, hlc: end.hlc };
+    let later = [("of_archive", later), ("promise", PeerMessage::Promise(promise)), ("promised", PeerMessage::Promised(promise))];
+    kinds.into_iter().chain(later).map(|(name, message)| (name, envelope(vec![message]))).chain([all]).collect()
 }
 
 fn forward_request_samples() -> Vec<(&'static str, Vec<u8>)> {

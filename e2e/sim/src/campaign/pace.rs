@@ -32,6 +32,8 @@ pub struct Seeds {
     pub only_transactions: bool,
     /// Whether those in which leaders do not move by load are skipped.
     pub only_load_moves: bool,
+    /// Whether those without a standby are skipped.
+    pub only_standbys: bool,
 }
 
 /// How far a run over seeds is.
@@ -123,8 +125,9 @@ impl Pace {
         let slabs = if self.seeds.only_slabs { " SLABS=1" } else { "" };
         let transactions = if self.seeds.only_transactions { " TRANSACTIONS=1" } else { "" };
         let load_moves = if self.seeds.only_load_moves { " LOAD_MOVES=1" } else { "" };
+        let standbys = if self.seeds.only_standbys { " STANDBYS=1" } else { "" };
         format!(
-            "make sim SEED_BASE={} SEEDS={}{operators}{slabs}{transactions}{load_moves}",
+            "make sim SEED_BASE={} SEEDS={}{operators}{slabs}{transactions}{load_moves}{standbys}",
             self.seeds.first.wrapping_add(done),
             self.seeds.count - done
         )

@@ -2,7 +2,7 @@
 
 use crate::{
     models::{
-        bucket::{layout, newest_document},
+        bucket::{Bucket, layout, newest_document},
         cluster::Cluster,
     },
     runtime::Context,
@@ -85,10 +85,12 @@ pub(super) fn check_cuts(cx: &Context, cluster: &Cluster) -> Result<(), Violatio
         let cut = places.iter().map(|(cut, _)| *cut).min().unwrap_or(0);
         let archived = places.iter().map(|(_, archived)| *archived).max().unwrap_or(0);
         // The log of a split's child begins at the split entry.
-        let began = |first: &ClusterDocument| {
-            newest_document(cluster.bucket.as_ref()?.store.inner(), first.incarnation)?.shard(*shard).map(|of| of.start.index)
+        let may_begin_there = |bucket: &Bucket| match newest_document(bucket.store.inner(), bucket.first.incarnation) {
+            Some(newest) => newest.shard(*shard).is_some_and(|of| of.start.index == cut),
+            // The nodes were told of an empty store, which cannot say where an idle child began.
+            None => bucket.first.shard(*shard).is_none() && archived == 0,
         };
-        if cut > archived && Some(cut) != cluster.bucket.as_ref().and_then(|bucket| began(&bucket.first)) {
+        if cut > archived && !cluster.bucket.as_ref().is_some_and(may_begin_there) {
             let sentence = format!("every log of shard {shard} is cut up to {cut}, and only {archived} is archived");
             return Err(Check::Cuts.says(sentence));
         }

@@ -1,6 +1,6 @@
 //! The committed log of every shard, recorded as it is first applied. Nothing cuts it, so readers can be held to it.
 
-use super::contents::{Contents, PAIR, Shard};
+use super::contents::{Contents, PAIR, SEEDED, Shard};
 use crate::{
     models::{bucket::START, cluster::Cluster, node::Node},
     runtime::{Context, action::Token},
@@ -112,7 +112,9 @@ impl CommittedLog {
         }
         let batches =
             effects.iter().filter_map(|effect| if let host::Effect::WriteLog { batch, .. } = effect { Some(batch) } else { None });
-        for replica in batches.flat_map(|batch| &batch.replicas) {
+        for replica in
+            batches.flat_map(|batch| &batch.replicas).filter(|replica| replica.shard.table_in(cluster.id.incarnation) != Some(SEEDED))
+        {
             for entry in &replica.entries {
                 self.proposed.entry(replica.shard).or_default().insert((entry.index, entry.term), commands_of(entry));
                 self.appended.insert((node, at.life, replica.shard, entry.index), entry.term);

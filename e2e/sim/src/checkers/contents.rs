@@ -22,6 +22,9 @@ use strata_kv::{
 /// The tables that mirror each other. The first begins as the primary.
 pub(crate) const PAIR: [TableId; 2] = [TableId(1), TableId(2)];
 
+/// The seed of one of them. It never serves, so its log is not recorded.
+pub(crate) const SEEDED: TableId = TableId(3);
+
 /// A shard, as of its last committed entry.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shard {

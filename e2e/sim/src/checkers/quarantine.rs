@@ -51,7 +51,7 @@ fn is_witness(cluster: &Cluster, peer: StoreId, node: usize) -> bool {
 fn takes_part(message: &PeerMessage) -> bool {
     match message {
         PeerMessage::Raft { bytes, .. } => !peek::is_vote_request(bytes),
-        _ => matches!(message, PeerMessage::Confirmed { .. } | PeerMessage::Received { .. }),
+        _ => matches!(message, PeerMessage::Confirmed { .. } | PeerMessage::Promised(_) | PeerMessage::Received { .. }),
     }
 }
 

@@ -118,7 +118,7 @@ fn check_standby(tablet: &Arc<dyn Tablet>, cut: Hlc) -> Result<(), String> {
     let (reader, mut overlay, mut kept) = (TabletReader(tablet.clone()), Overlay::default(), rows_of(&**tablet).len());
     let holds = Holds::load(&reader).map_err(|error| error.to_string())?;
     let settle = |view: &mut View<'_>, stream: u64, role: StreamRole| {
-        let wanted = role::Wanted { stream, catalog_version: 1, role: Some(role), cut: Some(cut) };
+        let wanted = role::Wanted { stream, catalog_version: 1, role: Some(role), is_staged_seed: false, cut: Some(cut) };
         role::settle(view, &wanted).map_err(|failure| format!("it cannot become a {role:?}: {failure:?}"))
     };
     // The source of a standby has a stream, which most runs lack.

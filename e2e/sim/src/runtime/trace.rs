@@ -31,6 +31,7 @@ impl Trace {
                     self.note(*round);
                     leads.iter().for_each(|lead| self.note((lead.shard.0, lead.peer.0, lead.term)));
                 }
+                PeerMessage::Promise(promise) | PeerMessage::Promised(promise) => self.note((promise.lead.shard.0, promise.hlc.as_u64())),
                 PeerMessage::Gossip { wall_ms, routes, .. } => self.note((wall_ms, routes.len())),
                 PeerMessage::Standing { time_ms, led, .. } => {
                     self.note(*time_ms);

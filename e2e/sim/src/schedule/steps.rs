@@ -145,7 +145,9 @@ impl Step {
                 steps.push(if entries.iter().any(is_change) { Step::AppendChange } else { Step::Append });
             }
             steps.extend(states.iter().filter(|(state, _)| *state != LogState::Anchor).map(|(state, _)| match state {
-                LogState::HardState | LogState::Syncs | LogState::SyncHistory | LogState::Diverged => Step::WriteHardState,
+                LogState::HardState | LogState::Syncs | LogState::SyncHistory | LogState::Diverged | LogState::Promised => {
+                    Step::WriteHardState
+                }
                 LogState::Replica if log.shards().contains(shard) => Step::WriteReplica,
                 LogState::Replica => Step::CreateReplica,
                 LogState::Anchor => Step::WriteReplica,

@@ -14,7 +14,9 @@ mod mirror;
 mod pair;
 pub(crate) mod phase;
 mod reader;
+mod retrier;
 pub(super) mod router;
+mod seed;
 mod writer;
 
 pub(super) use router::TOKENS;
@@ -34,6 +36,7 @@ use consumer::Consumer;
 use mirror::Mirrors;
 use pair::Pair;
 use phase::Phase;
+use retrier::Retrier;
 use router::Router;
 use strata_node::host::Outcome;
 use writer::Writers;
@@ -45,6 +48,7 @@ pub(crate) struct Streams {
     consumers: [Consumer; 3],
     pub(crate) mirrors: Mirrors,
     writers: Writers,
+    retrier: Retrier,
     pair: Pair,
     pub(crate) phase: Phase,
 }
@@ -75,7 +79,8 @@ impl Streams {
         if cx.options.has_pair() {
             stepped = stepped
                 .and_then(|()| self.mirrors.step(cx, cluster, committed, &mut self.router, self.phase))
-                .and_then(|()| self.writers.step(cx, cluster, &mut self.router, &self.pair, self.phase));
+                .and_then(|()| self.writers.step(cx, cluster, &mut self.router, &self.pair, self.phase))
+                .and_then(|()| self.retrier.step(cx, cluster, &mut self.router, self.phase));
         }
         if let Err(violation) = stepped {
             cx.fail(violation);

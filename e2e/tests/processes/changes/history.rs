@@ -193,7 +193,7 @@ async fn stage_load(scene: &Scene) -> Result<(), Failure> {
     }));
     let source =
         ArchivePlace { store: plan.parent.place.store, bucket: plan.parent.place.bucket, path: plan.parent.path.path().to_owned() };
-    let load = Some(Load { request: "tonight".to_owned(), source, build: plan.parent.incarnation });
+    let load = Some(Load { request: "tonight".to_owned(), source, build: plan.parent.incarnation, seed: None });
     let staged = cluster.change_catalog(|catalog| {
         catalog.last_table = id;
         catalog.tables.push(Table { id, name: "feeds".to_owned(), state: TableState::Staged, shards, load });

@@ -4,30 +4,25 @@
 //! read its path ─► check it ─► stage a table ─► nodes fetch ─► a checkpoint of each shard in the cluster's own archive ─► switch
 //! ```
 
-use super::Pass;
+use super::{
+    Pass,
+    fill::{self, Remedies, Step},
+};
 use crate::{
     bucket::{self, Ask, Finding, Inquiry, Moment, PlannedRestore, Question},
-    decide::restore,
-    life,
-    limits::LOAD_AHEAD_MILLIS_MAX,
     observation::Observation,
     origin, status, tables,
 };
 use kube::ResourceExt;
-use strata_archive::{Cut, format::documents::Owner};
+use strata_archive::format::documents::Owner;
 use strata_base::SlotRange;
-use strata_crds::{ErrorClass, KVLoad, LoadProgress, TableStatus, time_of_millis};
-use strata_node_api::{ArchivePlace, Catalog, Load, ObjectProblem, OrderKind, RestoreState, ShardOrigin, Table, TableState};
+use strata_crds::{ErrorClass, KVLoad, LoadProgress, TableStatus};
+use strata_node_api::{Load, Table, TableState};
 
-/// What a load is at.
-enum Step {
-    /// It goes on.
-    Works(String),
-    /// It goes on once a fault has passed.
-    Waits(ErrorClass, String),
-    /// It is given up.
-    Fails(ErrorClass, String),
-}
+const REMEDIES: Remedies = Remedies {
+    disk: "check its volume, and create another KVLoad",
+    damage: "the table is unchanged: build the load again at another path, and create another KVLoad",
+};
 
 /// What the last pass said of a load.
 fn said<'a>(seen: &'a Observation, request: &KVLoad) -> Option<&'a LoadProgress> {
@@ -55,9 +50,9 @@ fn open_loads(seen: &Observation) -> Vec<(&KVLoad, &Table)> {
     loads
 }
 
-/// Whether a load may be staged: nodes fetch one at a time, and disks hold no third copy of a table.
-fn may_begin(catalog: &Catalog, request: &KVLoad) -> bool {
-    catalog.loading().is_none() && catalog.named(&request.spec.table, TableState::Closing).is_none()
+/// Whether a KVLoad has yet to end.
+pub(super) fn is_any_open(seen: &Observation) -> bool {
+    open_loads(seen).iter().any(|(request, _)| failure(seen, request).is_none())
 }
 
 /// `status.tables` during a restore: every KVLoad fails that is there by then. It may be an old manifest that was applied again, and would replace what
@@ -79,9 +74,9 @@ fn question_of(seen: &Observation, request: &KVLoad) -> Option<Question> {
 }
 
 /// What to ask the bucket for the loads that may begin.
-pub(in crate::decide) fn question(seen: &Observation) -> Option<Question> {
+pub(super) fn question(seen: &Observation) -> Option<Question> {
     let loads = open_loads(seen).into_iter().map(|(request, _)| request);
-    let next = loads.filter(|request| failure(seen, request).is_none() && may_begin(tables::catalog(seen), request));
+    let next = loads.filter(|request| failure(seen, request).is_none() && fill::may_begin(tables::catalog(seen), &request.spec.table));
     next.filter_map(|request| question_of(seen, request)).find(|question| !seen.answers.contains_key(question))
 }
 
@@ -92,10 +87,12 @@ impl Pass<'_> {
             if let Some(failed) = failure(self.seen, request) {
                 self.loads.insert(serving.name.clone(), failed.clone());
             } else if self.is_standby(&serving.name) {
-                let message =
-                    format!("table {} is a standby, which only its mirror writes to: load the primary, and clone it anew", serving.name);
+                let message = format!(
+                    "table {} is a standby, which only its mirror writes to: load the primary, and set mirror.seed here",
+                    serving.name
+                );
                 self.tell(request, Step::Fails(ErrorClass::InvalidTable, message));
-            } else if may_begin(self.catalog, request) && self.next.loading().is_none() {
+            } else if fill::may_begin(self.catalog, &serving.name) && self.next.loading().is_none() {
                 let (Ok(step) | Err(step)) = self.begin_load(request, serving);
                 self.tell(request, step);
             } else if !self.loads.contains_key(&serving.name) {
@@ -106,41 +103,15 @@ impl Pass<'_> {
 
     fn begin_load(&mut self, request: &KVLoad, serving: &Table) -> Result<Step, Step> {
         let found = usable(self.seen, request, finding(self.seen, request)?, serving)?;
-        let (place, path) = (found.parent.place.clone(), request.spec.path.clone());
-        let source = ArchivePlace { store: place.store, bucket: place.bucket, path };
-        let load = Load { request: request.uid().unwrap_or_default(), source, build: found.parent.incarnation };
+        let load =
+            Load { request: request.uid().unwrap_or_default(), source: fill::place_of(found), build: found.parent.incarnation, seed: None };
         if serving.load.as_ref().is_some_and(|before| before.build == load.build) {
             // A manifest that is applied again must not take back what was written since.
             self.next.tables.iter_mut().filter(|table| table.id == serving.id).for_each(|table| table.load = Some(load.clone()));
             return Ok(Step::Works("the table has this load already".to_owned()));
         }
         self.check_shards(&serving.name, found.shards.len()).map_err(|message| Step::Fails(ErrorClass::InvalidTable, message))?;
-        let slots = found.shards.iter().map(|shard| shard.slots).collect();
-        let mut table = self.placed(&serving.name, slots).map_err(|why| Step::Waits(ErrorClass::NodesSilent, why))?;
-        for (shard, from) in table.shards.iter_mut().zip(&found.shards) {
-            let Cut { fork_epoch, index, term, hlc } = from.cut;
-            shard.origin = Some(ShardOrigin { shard: from.shard, fork_epoch, index, term, hlc });
-        }
-        self.check_disks(&table, found)?;
-        self.stage(Table { load: Some(load), ..table });
-        Ok(Step::Works(format!("starting to fetch {} MiB", found.file_bytes.div_ceil(1 << 20))))
-    }
-
-    /// Both tables lie on the volumes until the switch, and a full volume would stop the writes of all tables.
-    fn check_disks(&self, table: &Table, found: &PlannedRestore) -> Result<(), Step> {
-        for (pod, report) in life::ours(self.seen, self.life).filter(|(_, report)| report.disk.total_bytes > 0) {
-            let here =
-                table.shards.iter().zip(&found.shards).filter(|(shard, _)| shard.members.iter().any(|member| member.store == report.store));
-            let needed: u64 = here.map(|(_, from)| from.file_bytes).sum();
-            let free = report.disk.free_bytes.saturating_sub(report.disk.reserve_bytes);
-            if needed > free {
-                let (needed, free) = (needed.div_ceil(1 << 30), free >> 30);
-                let message =
-                    format!("{pod} needs up to {needed} GiB for it, and has {free} GiB free: raise spec.storage.size, or add nodes");
-                return Err(Step::Waits(ErrorClass::DiskFull, message));
-            }
-        }
-        Ok(())
+        self.stage_filled(&serving.name, load, &found.shards)
     }
 
     /// Takes the next step for the table that a load fills.
@@ -149,56 +120,8 @@ impl Pass<'_> {
             request.metadata.uid.as_ref() == Some(&load.request) && failure(self.seen, request).is_none() && !self.is_standby(&table.name)
         };
         let Some((request, old)) = open_loads(self.seen).into_iter().find(is_its) else { return self.drop_table(table.id) };
-        let step = self.fetching(table).or_else(|| self.archiving(table)).unwrap_or_else(|| self.switch(old, table));
+        let step = self.fetching(table, REMEDIES).or_else(|| self.archiving(table)).unwrap_or_else(|| self.switch(old, table));
         self.tell(request, step);
-    }
-
-    /// None once all replicas are there.
-    fn fetching(&self, table: &Table) -> Option<Step> {
-        if self.is_whole(table) {
-            return None;
-        }
-        let current =
-            tables::reports(self.seen).filter(|(_, report)| report.catalog.loading().is_some_and(|loading| loading.id == table.id));
-        let (mut done, mut total, mut waits) = (0, 0, None);
-        for (pod, fetch) in current.filter_map(|(pod, report)| Some((pod, report.load.as_ref()?))) {
-            match &fetch.state {
-                RestoreState::Failed { class, message } if class == "DiskFailed" => {
-                    return Some(Step::Fails(
-                        ErrorClass::Internal,
-                        format!("{pod}: {message}; check its volume, and create another KVLoad"),
-                    ));
-                }
-                RestoreState::Failed { class, message } => return Some(damaged(restore::class_of(class), message)),
-                _ => waits = waits.or(fetch.problem.as_ref().map(held_up)),
-            }
-            (done, total) = (done + fetch.done_bytes, total + fetch.total_bytes);
-        }
-        waits.or_else(|| Some(Step::Works(format!("nodes have fetched {}%", (done * 100).checked_div(total).unwrap_or(0)))))
-    }
-
-    /// None once the cluster's own archive has all of it.
-    fn archiving(&mut self, table: &Table) -> Option<Step> {
-        let leaders = table.shard_ids().filter_map(|shard| self.leader(shard)).map(|(_, _, led)| led);
-        let lacking: Vec<_> = leaders.filter(|led| led.checkpoint.is_none()).collect();
-        for led in lacking.iter().filter(|led| led.checkpointing.is_none()) {
-            let reason = format!("checkpoint shard {}: it was loaded", led.shard);
-            self.order(led.shard, reason, OrderKind::Checkpoint { shard: led.shard, not_before_millis: 1 });
-        }
-        let waits = lacking.iter().find_map(|led| led.checkpointing.as_ref()?.problem.as_ref()).map(held_up);
-        let (done, total) = (table.shards.len() - lacking.len(), table.shards.len());
-        waits.or_else(|| (done < total).then(|| Step::Works(format!("{done} of {total} shards are in the cluster's archive"))))
-    }
-
-    fn switch(&mut self, old: &Table, new: &Table) -> Step {
-        // One shard that cannot close would hold the commands of all.
-        if old.shard_ids().any(|shard| self.leader(shard).is_none() && !self.is_lost(shard)) {
-            let message = "a shard of the old table has no leader: repair its nodes, or turn them off and delete their claims and pods";
-            return Step::Waits(ErrorClass::QuorumLost, message.to_owned());
-        }
-        self.set_state(old.id, TableState::Closing);
-        self.set_state(new.id, TableState::Serving);
-        Step::Works("switching".to_owned())
     }
 
     fn tell(&mut self, request: &KVLoad, step: Step) {
@@ -272,21 +195,13 @@ fn usable<'a>(seen: &Observation, request: &KVLoad, finding: &'a Finding, servin
         );
         return Err(Step::Waits(ErrorClass::WrongVersion, message));
     }
-    // The clocks of its shards would jump there, and keys expire early.
-    if time_of_millis(found.last_write.millis().saturating_sub(LOAD_AHEAD_MILLIS_MAX)).0 > seen.now {
-        let built = time_of_millis(found.last_write.millis()).0;
-        return Err(Step::Waits(
-            ErrorClass::ClockSkew,
-            format!("{path} says it was built at {built}: wait until then, or correct the builder's clock"),
-        ));
+    if let Some(built) = fill::time_ahead(seen, found.last_write) {
+        let message = format!("{path} says it was built at {built}: wait until then, or correct the builder's clock");
+        return Err(Step::Waits(ErrorClass::ClockSkew, message));
     }
     Ok(found)
 }
 
 fn damaged(class: ErrorClass, what: &str) -> Step {
-    Step::Fails(class, format!("{what}; the table is unchanged: build the load again at another path, and create another KVLoad"))
-}
-
-fn held_up(problem: &ObjectProblem) -> Step {
-    Step::Waits(ErrorClass::named(&problem.class).unwrap_or(ErrorClass::Internal), problem.message.clone())
+    Step::Fails(class, format!("{what}; {}", REMEDIES.damage))
 }

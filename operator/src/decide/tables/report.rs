@@ -24,7 +24,7 @@ impl Pass<'_> {
             shards: serving.map_or(0, |table| table.shards.len() as i32),
             replicas: serving.and_then(|table| table.shard_ids().map(voters).min()).unwrap_or(0) as i32,
             loaded_from: load.map(|load| load.source.path.clone()),
-            loaded_by: load.map(|load| load.request.clone()),
+            loaded_by: load.filter(|load| load.seed.is_none()).map(|load| load.request.clone()),
             load: self.loads.get(name).cloned(),
         }
     }

@@ -1,6 +1,6 @@
 //! A mirror's connection to one of its two clusters. Each failure becomes a condition of the standby.
 
-use super::{Condition, Outcome, condition};
+use super::{CHANGES_LOST, Condition, Outcome, condition};
 use crate::limits::MIRROR_SILENCE_MAX;
 use std::io::{self, ErrorKind};
 use strata_client::{
@@ -69,16 +69,21 @@ impl<'a> Cluster<'a> {
 
     /// The replies. A batch that a shard is past is no failure: the next pass finds its position.
     pub fn call(&mut self, requests: &[Request]) -> Outcome<Vec<Reply>> {
+        let was_open = self.connection.is_some();
         let (endpoint, mut connection) = self.connection.take().map_or_else(|| self.connect(), Ok)?;
         let mut replies = Vec::new();
-        connection.pipeline(requests, &mut replies, u64::MAX).map_err(|error| self.broken(&endpoint, &error))?;
+        match connection.pipeline(requests, &mut replies, u64::MAX) {
+            // A server may close an idle connection. Every request of a mirror can be repeated.
+            Err(error) if was_open && !matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WouldBlock) => return self.call(requests),
+            sent => sent.map_err(|error| self.broken(&endpoint, &error))?,
+        };
         let Some(refusal) = replies.iter().find(|reply| reply.code().is_some_and(|code| code != "MIRRORPOSITION")) else {
             self.connection = Some((endpoint, connection));
             return Ok(replies);
         };
         // The next connection may reach a healthier node.
         let reason = match refusal.code() {
-            Some("CHANGESLOST") => "ChangesLost".to_owned(),
+            Some("CHANGESLOST") => CHANGES_LOST.to_owned(),
             Some("CHANGESOFF") => "ChangesOff".to_owned(),
             Some("MIRRORDIVERGED") => "Diverged".to_owned(),
             Some("NOPERM" | "NOAUTH") => format!("{}AccessDenied", self.side),

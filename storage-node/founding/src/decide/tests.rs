@@ -43,6 +43,7 @@ pub(crate) fn archive(uid: &str) -> Finding {
         parent: ParentReference { place, path: Layout::new(PATH).expect("it is a path"), incarnation: PARENT },
         shards: (1..).zip(ranges).map(shard).collect(),
         tables: vec![TableDocument::default(), TableDocument { table: TableId(4), name: "jobs".into(), ..TableDocument::default() }],
+        all_tables: Vec::new(),
         feature_level: FeatureLevel::FIRST,
         last_write: cut.hlc,
         end: Hlc::from_millis(5_000),

@@ -21,5 +21,6 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
     let lock_key = record::lock_key(&view.keyspace().meta_key(&arguments[1]));
     let Some(lock) = view.side(&lock_key)? else { return Ok(Reply::Null) };
     view.remove_side(lock_key, lock.expire_ms)?;
+    view.note_side()?;
     Ok(Reply::Bulk(lock.bytes))
 }

@@ -59,5 +59,6 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         }
     };
     view.put_side(SideKind::Lock, lock_key, &SideRecord { expire_ms: view.now_ms() + lease_ms, number: token, bytes: owner.clone() })?;
+    view.note_side()?;
     Ok(Reply::Bulk(token.to_string().into()))
 }

@@ -69,7 +69,7 @@ pub static READ: Spec = Spec {
 /// The row of MIRROR REPORT.
 pub static REPORT: Spec = Spec {
     name: "mirror|report",
-    arity: 5,
+    arity: -5,
     flags: &["admin", "noscript"],
     keys: Keys::NONE,
     run: Run::Slot(|_, _| Err(OFF.into())),
@@ -98,7 +98,7 @@ const HELP_LINES: &[&str] = &[
     "    Return the role and the position of each shard.",
     "READ <request>",
     "APPLY <slot> <batch>",
-    "REPORT <slot> <reason> <message>",
+    "REPORT <slot> <reason> <message> [<position> [<source>]]",
     "    For strata-follow mirror.",
 ];
 

@@ -47,7 +47,7 @@ pub(crate) fn evaluate(call: &Call, client: &[u8], sequence: &[u8], view: &mut V
         _ => {}
     }
 
-    // A demoted primary still replays what it has done. Its refusals are not final.
+    // A standby replays what it or its source has done. Its refusals are not final.
     if view.role()? == Role::Standby {
         return withlock::evaluate(call, view);
     }
@@ -70,5 +70,6 @@ pub(crate) fn evaluate(call: &Call, client: &[u8], sequence: &[u8], view: &mut V
     }
     let expire_ms = (view.now_ms() + limits::ONCE_MILLIS).next_multiple_of(EXPIRY_STEP_MILLIS);
     view.put_side(SideKind::Once, key, &SideRecord { expire_ms, number, bytes: reply_codec::keep(&reply) })?;
+    view.note_side()?;
     Ok(reply)
 }

@@ -20,5 +20,6 @@ pub static SPEC: Spec = Spec {
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
     let (lock_key, lock) = view.lock_of_token(&arguments[1], &arguments[2])?;
     view.remove_side(lock_key, lock.expire_ms)?;
+    view.note_side()?;
     Ok(Reply::OK)
 }

@@ -15,6 +15,7 @@ mod state;
 
 pub use change::{Change, changes_of, end_of, hlc_before, hlc_of};
 pub use note::{Note, NoteKind};
+pub(crate) use state::provisional;
 pub use state::{Position, Role, STATE_KEY, State, Takeover, stream_of};
 
 use crate::ErrorReply;

@@ -6,6 +6,7 @@
 //!
 //! - The mirror stores nothing, and may lose its [`Window`] at any time. Each shard of the standby stores its position in the entry that applies the changes.
 //! - A batch names the position that it continues. So a late, repeated or rival one changes nothing.
+//! - Several mirrors may serve one table, each for its [share] of the standby's shards.
 //! - A mirrored change names its origin, and is never mirrored again.
 //!
 //! This module has the mirror's decisions: whether a standby may follow a source, what to read next, and how to cut it for the standby's shards.
@@ -22,6 +23,7 @@ use crate::{
     },
     limits,
 };
+use std::ops::Range;
 use strata_base::{
     SlotRange,
     planted::{Mistake, planted},
@@ -42,27 +44,27 @@ pub enum Plan {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Trouble {
     /// Both sides take writes.
-    #[error("both clusters take writes for this table: choose one, and clone the other from it again")]
+    #[error("both clusters take writes for this table: choose one, and seed or clone the other from it again")]
     TwoPrimaries,
     /// The source has another stream than the standby follows.
     #[error(
-        "the source was restored or loaded, or is another table than the standby was cloned from: check the address, or clone the standby again"
+        "the source was restored or loaded, or is another table than the standby was cloned from: check the address, or seed or clone the standby again"
     )]
     SourceReplaced,
     /// The standby has writes that the source lacks.
     #[error(
-        "the standby holds data that did not come from the source's change stream: force its promotion if it is the copy to keep, or else clone it again, from a time at which that stream was on"
+        "the standby holds data that did not come from the source's change stream: force its promotion if it is the copy to keep, or else seed or clone it again, from a time at which that stream was on"
     )]
     Diverged,
     /// The standby is empty, and the source's stream lacks some of its data.
-    #[error("the source held data before its change stream began: create the standby as a clone of it")]
+    #[error("the source held data before its change stream began: set mirror.seed, or create the standby as a clone of it")]
     NeedsClone,
     /// The two cannot be a pair.
     #[error("the source is this very table, or only one of the two has spec.slots: One: check the address and the user")]
     Incompatible,
 }
 
-/// One read, for neighbouring shards of the standby that are equally far.
+/// One read, for neighbouring shards of the standby.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pass {
     /// What to ask the source.
@@ -72,7 +74,23 @@ pub struct Pass {
     end: Option<StreamId>,
 }
 
-/// Decides by the status of all shards. That of the source must be read after that of the standby: an older one could show a demotion that is over.
+/// The neighbouring shards that the `nth` of `count` mirrors serves; none if it is spare. A primary needs only one.
+pub fn share(standby: &[ShardStatus], nth: usize, count: usize) -> &[ShardStatus] {
+    let count = if standby.iter().any(|shard| shard.state.role == Role::Standby) { count } else { 1 };
+    standby.chunks(standby.len().div_ceil(count).max(1)).nth(nth).unwrap_or_default()
+}
+
+/// The slots of neighbouring shards.
+pub fn span(shards: &[ShardStatus]) -> Option<SlotRange> {
+    SlotRange::new(shards.first()?.slots.first(), shards.last()?.slots.last())
+}
+
+/// Which of some shards, in the order of their slots, have any of these slots.
+fn overlapping(shards: &[ShardStatus], slots: SlotRange) -> Range<usize> {
+    shards.partition_point(|shard| shard.slots.last() < slots.first())..shards.partition_point(|shard| shard.slots.first() <= slots.last())
+}
+
+/// Decides by the status of a share of the standby, and of the whole source. That of the source must be read after that of the standby: an older one could show a demotion that is over.
 pub fn plan(standby: &[ShardStatus], source: &[ShardStatus]) -> Result<Plan, Trouble> {
     let (own, other) = standby.first().zip(source.first()).ok_or(Trouble::Incompatible)?;
     if own.state.stream == other.state.stream || (own.slots == SlotRange::ONE) != (other.slots == SlotRange::ONE) {
@@ -103,7 +121,7 @@ pub fn plan(standby: &[ShardStatus], source: &[ShardStatus]) -> Result<Plan, Tro
     let end = source.iter().map(|shard| end_of(shard.state.demoted)).max().filter(|_| is_demoted);
     // Shards that lag stop where the others are, and from there one read serves all.
     let until = [Some(*furthest), end].into_iter().flatten().find(|stop| *stop > start).unwrap_or(StreamId::MAX);
-    let slots = SlotRange::new(shards[0].slots.first(), shards[shards.len() - 1].slots.last()).ok_or(Trouble::Incompatible)?;
+    let slots = span(&shards).ok_or(Trouble::Incompatible)?;
     let read = ReadRequest { slots, standby: own.state.stream, after: Position { stream: other.state.stream, id: start }, until };
     Ok(Plan::Pass(Pass { read, shards, end }))
 }
@@ -139,21 +157,37 @@ impl Pass {
         self.end.is_some()
     }
 
+    /// One read in place of a pass for each shard, if they differ as little as idle and busy ones do. It reads some changes again, and the
+    /// source may refuse that where a shard was cloned since: this pass is then still good.
+    pub fn for_all(&self, standby: &[ShardStatus]) -> Option<Pass> {
+        let ReadRequest { after, .. } = self.read;
+        let furthest = standby.iter().map(|shard| shard.state.position.id).max()?;
+        let follows = |shard: &ShardStatus| shard.state.role == Role::Standby && shard.state.position.stream == after.stream;
+        let is_near = furthest.millis().saturating_sub(after.id.millis()) <= 3 * limits::MIRROR_IDLE_MILLIS;
+        let read = ReadRequest { slots: span(standby)?, until: self.end.map_or(StreamId::MAX, |end| end.max(furthest)), ..self.read };
+        let is_worth = self.shards.len() < standby.len() && is_near && standby.iter().all(follows);
+        is_worth.then(|| Pass { read, shards: standby.to_vec(), end: self.end })
+    }
+
     /// Cuts the page that was read into batches. Those of one shard must be sent in order.
     pub fn batches(&self, page: &Page) -> Vec<Batch> {
         let mut changes = vec![Vec::new(); self.shards.len()];
         for change in &page.changes {
-            let slots = change.slots();
-            let first = self.shards.partition_point(|shard| shard.slots.last() < slots.first());
-            let end = self.shards.partition_point(|shard| shard.slots.first() <= slots.last());
-            for (changes, shard) in changes[first..end].iter_mut().zip(&self.shards[first..end]) {
+            let concerned = overlapping(&self.shards, change.slots());
+            for (changes, shard) in changes[concerned.clone()].iter_mut().zip(&self.shards[concerned]) {
                 let Position { stream, id } = shard.state.position;
                 if stream != self.read.after.stream || id < change.id || planted(Mistake::WindowRepeatsChanges) {
                     changes.push(change.clone());
                 }
             }
         }
-        self.shards.iter().zip(changes).flat_map(|(shard, changes)| self.batches_of(shard, &changes, page)).collect()
+        let is_ahead = |shard: &ShardStatus| shard.state.position.stream == self.read.after.stream && shard.state.position.id > page.until;
+        self.shards
+            .iter()
+            .zip(changes)
+            .filter(|(shard, _)| !is_ahead(shard))
+            .flat_map(|(shard, changes)| self.batches_of(shard, &changes, page))
+            .collect()
     }
 
     /// A command stays in one batch, so a reader of the standby sees no half of a transaction.

@@ -2,7 +2,7 @@
 
 use crate::{
     Effect, Failure, Family, ReadError, StreamId, View,
-    format::change_stream::{Position, Role, State, Takeover, end_of},
+    format::change_stream::{Position, Role, State, Takeover, end_of, provisional},
 };
 use strata_base::{
     Hlc, StreamRole,
@@ -20,6 +20,9 @@ pub struct Wanted {
     pub role: Option<StreamRole>,
     /// If the shard was restored, the HLC of its cut.
     pub cut: Option<Hlc>,
+    /// Whether its table is a seed that does not serve yet. It is then a standby with a provisional stream, whatever `role` says. Its own
+    /// stream begins at the switch, behind every id of the table that it replaces.
+    pub is_staged_seed: bool,
 }
 
 impl Wanted {
@@ -29,7 +32,7 @@ impl Wanted {
         // A restored standby waits like any other, even if it was ready: the demotion that it saw may be over.
         let is_following = state.role == Role::Standby && !(is_own && state.takeover == Takeover::Ready);
         match self.role {
-            _ if is_own && state.catalog_version > self.catalog_version => (state.role, state.takeover),
+            _ if self.is_staged_seed && !planted(Mistake::SeedTakesRole) => (Role::Standby, Takeover::Unplanned),
             None => (Role::Off, Takeover::Unplanned),
             Some(StreamRole::Successor) if is_following => (Role::Standby, Takeover::Awaited),
             Some(StreamRole::Primary | StreamRole::Successor) => (Role::Primary, Takeover::Unplanned),
@@ -39,17 +42,28 @@ impl Wanted {
 
     /// Whether a shard needs no entry.
     pub fn is_met_by(&self, state: &State) -> bool {
+        let is_own = [self.stream, provisional(self.stream)].contains(&state.stream);
+        if is_own && state.catalog_version > self.catalog_version {
+            return true;
+        }
+        if self.is_staged_seed {
+            return is_own && state.role != Role::Off;
+        }
         let has_role = self.role_after(state) == (state.role, state.takeover);
         // A node that has no catalog yet cannot tell.
         self.catalog_version == 0 || (has_role && (state.stream == self.stream || state.role == Role::Off))
     }
 
     fn next(&self, old: State, hlc: Hlc, is_empty: bool) -> State {
-        let (stream, (role, takeover)) = (self.stream, self.role_after(&old));
+        let stream = if self.is_staged_seed { provisional(self.stream) } else { self.stream };
+        let (role, takeover) = self.role_after(&old);
         let next = State { role, stream, catalog_version: self.catalog_version, takeover, ..old };
         if old.stream != stream || old.role == Role::Off {
             let position = match (old.role, self.cut) {
                 (Role::Standby, _) => old.position,
+                (Role::Primary, _) if self.is_staged_seed && planted(Mistake::SeedPassesCut) => {
+                    Position { stream: old.stream, id: end_of(hlc) }
+                }
                 (Role::Primary, Some(cut)) => Position { stream: old.stream, id: end_of(cut) },
                 _ if is_empty => Position::default(),
                 // No stream has this data, and no table will have inherited it.

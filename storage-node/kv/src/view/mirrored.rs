@@ -16,7 +16,10 @@ use crate::{
     view::staging::Staging,
 };
 use bytes::Bytes;
-use strata_base::Hlc;
+use strata_base::{
+    Hlc,
+    planted::{Mistake, planted},
+};
 
 fn diverged(what: &str, key: &[u8]) -> Failure {
     let key = shown(key, limits::SHOWN_BYTES_MAX);
@@ -40,6 +43,8 @@ impl View<'_> {
             NoteKind::Flush { database, .. } => return self.flush_slots(database, slots, limits::MIRROR_FLUSH_KEYS_MAX),
             NoteKind::Staged => self.apply_part(change)?,
             NoteKind::Whole | NoteKind::Patch => self.apply_write(change)?,
+            NoteKind::Side if planted(Mistake::SidesUnmirrored) => {}
+            NoteKind::Side => self.apply_side(change)?,
             NoteKind::RenamedAway => {}
             NoteKind::Renamed => {
                 let (key, new_key) = (self.enter(&change.previous_key)?, self.enter(&change.key)?);
@@ -101,6 +106,17 @@ impl View<'_> {
             record.body = record.body.moved_to(payload);
         }
         self.put_record(key, Record { hlc: self.hlc, read_minute: None, ..record })
+    }
+
+    /// A lock or a reply keeps the expire time that the source gave it. Each side removes it by itself then.
+    fn apply_side(&mut self, Change { key, record, .. }: &Change) -> Result<(), Failure> {
+        let kind = SideKind::of(key).filter(|kind| *kind != SideKind::Staged && record::place(key).is_some()).ok_or(MALFORMED)?;
+        let decode = || SideRecord::decode(key, record.clone()).ok().filter(|side| side.expire_ms <= Hlc::MAX.millis()).ok_or(MALFORMED);
+        // The leader's search for due records never goes back, so one that has expired on its way is not stored.
+        match (!record.is_empty()).then(decode).transpose()?.filter(|side| side.expire_ms >= self.now_ms()) {
+            Some(side) => self.put_side(kind, key.clone(), &side),
+            None => self.stored_side(key)?.map_or(Ok(()), |old| self.remove_side(key.clone(), old.expire_ms)),
+        }
     }
 
     fn payload_to_patch(&mut self, key: &[u8], change: &Change, new: &Record) -> Result<Payload, Failure> {

@@ -10,6 +10,7 @@ use crate::{
     },
 };
 use bytes::Bytes;
+use strata_base::FeatureLevel;
 
 /// What a command remembers for its notes.
 #[derive(Debug, Default)]
@@ -42,7 +43,9 @@ impl View<'_> {
 
     pub(crate) fn role(&mut self) -> Result<Role, Failure> {
         if self.facts.may_stream && self.notes.role.is_none() {
-            self.notes.role = Some(self.stream_status()?.map_or(Role::Off, |status| status.state.role));
+            let state = self.stored_stream()?;
+            let is_own = [self.facts.stream, change_stream::provisional(self.facts.stream)].contains(&state.stream);
+            self.notes.role = Some(if is_own { state.role } else { Role::Off });
         }
         Ok(self.notes.role.unwrap_or_default())
     }
@@ -71,6 +74,14 @@ impl View<'_> {
         self.write(Effect::Note(Note { kind, operation: Bytes::new(), origin: self.notes.origin }))
     }
 
+    /// Makes the last effect, which wrote or removed a side record, a change for mirrors. It is no event, and so has no operation.
+    pub(crate) fn note_side(&mut self) -> Result<(), Failure> {
+        if self.facts.level < FeatureLevel::MIRRORED_SIDES || self.role()? != Role::Primary {
+            return Ok(());
+        }
+        self.write(Effect::Note(Note { kind: NoteKind::Side, operation: Bytes::new(), origin: 0 }))
+    }
+
     /// Gives the new notes their operations, by the key of each and whether it exists now.
     pub(super) fn name_notes(&mut self, operation: impl Fn(&Bytes, bool) -> Bytes) {
         let Some(first) = self.notes.unnamed.take() else { return };
@@ -83,7 +94,7 @@ impl View<'_> {
                 Some(Effect::Delete { key, .. }) => (key.clone(), false),
                 _ => (Bytes::new(), false),
             };
-            if replaced.as_ref() != Some(&meta_key) {
+            if note.kind != NoteKind::Side && replaced.as_ref() != Some(&meta_key) {
                 note.operation = operation(&meta_key.slice_ref(record::user_key(&meta_key).unwrap_or_default()), exists);
                 replaced = (note.kind == NoteKind::Whole).then_some(meta_key);
             }

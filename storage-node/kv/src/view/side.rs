@@ -44,7 +44,7 @@ impl View<'_> {
         Ok(self.stored_side(key)?.filter(|side| !is_past(side.expire_ms)))
     }
 
-    fn stored_side(&self, key: &[u8]) -> Result<Option<SideRecord>, Failure> {
+    pub(super) fn stored_side(&self, key: &[u8]) -> Result<Option<SideRecord>, Failure> {
         Ok(self.layered().get(Family::Meta, key)?.map(|value| SideRecord::decode(key, value)).transpose()?)
     }
 

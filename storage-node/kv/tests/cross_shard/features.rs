@@ -267,7 +267,9 @@ fn one_large_hold_neither_waits_for_small_ones_nor_keeps_them_out() {
 /// Gives the shard a role in the stream with this id.
 pub fn take_role(leader: &mut Leader, stream: u64, role: StreamRole) -> Result<(), Failure> {
     (leader.shard.facts.may_stream, leader.shard.facts.stream) = (true, stream);
-    leader.run(|view| role::settle(view, &role::Wanted { stream, catalog_version: 1, role: Some(role), cut: None })).map(drop)
+    leader
+        .run(|view| role::settle(view, &role::Wanted { stream, catalog_version: 1, role: Some(role), is_staged_seed: false, cut: None }))
+        .map(drop)
 }
 
 #[test]

@@ -122,7 +122,7 @@ fn a_window_brings_each_shard_what_it_lacks_and_ends_where_one_falls_behind_it()
                 (0..4).for_each(|_| drop(client.write(&mut source)));
                 window.push(page(&source, std::mem::replace(&mut read, source.changes.len())));
             }
-            for batch in window.batches(&shards).iter().filter(|_| step >= 200 || client.random.below(2) == 0) {
+            for batch in window.batches().iter().filter(|_| step >= 200 || client.random.below(2) == 0) {
                 let code = code(standby.send(batch.words()));
                 assert!(code == "OK" || code == "MIRRORPOSITION", "{code}");
             }
@@ -249,7 +249,7 @@ fn a_standby_follows_only_a_source_whose_history_it_shares() {
     assert_eq!(standby.ask("GET old"), Reply::bulk("vw"));
     assert_eq!(planned(&mut clone(&source, 3, Primary), &mut standby), Err(Trouble::SourceReplaced));
 
-    standby.settle(Wanted { stream: 2, catalog_version: 1, role: Some(Primary), cut: None });
+    standby.settle(Wanted { stream: 2, catalog_version: 1, role: Some(Primary), is_staged_seed: false, cut: None });
     assert_eq!(code(standby.ask("DEL old")), "READONLY", "an old catalog promotes nobody");
     source.ask("SET lost v");
     let late = read(&mut source, &mut standby).0;
@@ -373,4 +373,56 @@ fn a_clone_from_the_middle_of_a_staged_write_follows() {
         standby.wait(2 * strata_kv::limits::MIRROR_STAGED_MILLIS);
         assert_eq!(standby.shards[0].1.check_structure(), Ok(()));
     }
+}
+
+#[test]
+fn a_seed_keeps_its_position_and_begins_its_stream_at_the_switch() {
+    let mut source = table(1, 2, Primary);
+    source.ask("SET before 1");
+    source.ask("SET brief 1 PX 5");
+    let mut seed = source.clone();
+    let staged = Wanted { stream: 2, catalog_version: 7, role: Some(Primary), cut: Some(source.hlc), is_staged_seed: true };
+    seed.stream = 2;
+    seed.settle(staged);
+    assert_eq!(code(seed.ask("SET k v")), "READONLY", "whatever role its name has");
+    // This leader does not know the table yet.
+    seed.settle(Wanted { catalog_version: 6, role: None, is_staged_seed: false, ..staged });
+    seed.wait(10);
+    assert_eq!(seed.contents(), source.contents(), "only the source expires keys");
+
+    let switched = seed.hlc;
+    seed.settle(Wanted { catalog_version: 8, role: Some(Standby), cut: None, is_staged_seed: false, ..staged });
+    seed.settle(Wanted { catalog_version: 8, ..staged });
+    assert!(statuses(&mut seed).iter().all(|shard| shard.state.stream == 2 && shard.state.since > switched));
+    source.ask("APPEND before 2");
+    catch_up(&mut source, &mut seed);
+    assert_eq!(seed.contents(), source.contents());
+}
+
+#[test]
+fn replies_and_locks_outlast_a_switchover_to_a_slower_clock() {
+    let (mut source, mut standby) = (table(1, 3, Primary), table(2, 2, Standby));
+    source.wait(60_000);
+    let token = |reply| if let Reply::Bulk(token) = reply { String::from_utf8_lossy(&token).parse::<u64>().ok() } else { None };
+    let held = token(source.ask("LOCK held first 600000")).expect("it is free");
+    let released = token(source.ask("LOCK released first 600000")).expect("it is free");
+    source.ask(&format!("UNLOCK released {released}"));
+    source.ask("ONCE client 1 INCR count");
+    switch_over(&mut source, &mut standby);
+    assert_eq!([standby.ask("ONCE client 1 INCR count"), standby.ask("INCR count")], [Reply::Integer(1), Reply::Integer(2)]);
+    assert_eq!(["held", "released"].map(|name| token(standby.ask(&format!("LOCK {name} second 1000"))).is_some()), [false, true]);
+    assert_eq!(standby.ask(&format!("UNLOCK held {held}")), Reply::OK);
+    assert!(statuses(&mut standby).iter().all(|shard| shard.state.inherited_hlc().as_u64() > released));
+}
+
+#[test]
+fn a_lock_that_expires_on_its_way_leaves_nothing_in_the_standby() {
+    let (mut source, mut standby) = (table(1, 1, Primary), table(2, 1, Standby));
+    source.ask("LOCK brief owner 100");
+    standby.wait(200);
+    catch_up(&mut source, &mut standby);
+    let mut rows = 0;
+    let count = &mut |_: &[u8], _: &[u8]| (rows += 1, std::ops::ControlFlow::Continue(())).1;
+    strata_kv::Read::scan(&standby.shards[0].1, Family::Meta, &[], &[0xff; 8], count).expect("a map is readable");
+    assert_eq!(rows, 1, "only the state of its stream");
 }

@@ -62,7 +62,13 @@ impl Table {
 
     pub fn declare(&mut self, role: Option<StreamRole>) {
         self.catalog_version += 1;
-        self.settle(Wanted { stream: self.stream, catalog_version: self.catalog_version, role, cut: Some(self.hlc) });
+        self.settle(Wanted {
+            stream: self.stream,
+            catalog_version: self.catalog_version,
+            role,
+            is_staged_seed: false,
+            cut: Some(self.hlc),
+        });
     }
 
     pub fn settle(&mut self, wanted: Wanted) {

@@ -30,12 +30,17 @@ impl<L: LogRead> RaftGroup<L> {
     /// Proposes a change of members: `context` comes back with the committed entry.
     pub fn propose_change(&mut self, changes: &[Change], context: Bytes) -> Result<Place, Refusal> {
         self.must_lead()?;
-        if self.node.raft.has_pending_conf() || self.node.store().configuration.is_joint() {
+        if self.is_changing() {
             return Err(Refusal::ChangeRefused);
         }
         let change = to_raft_change(changes, Vec::new());
         self.node.propose_conf_change(context.into(), change).map_err(|_| Refusal::ChangeRefused)?;
         Ok(self.last_place())
+    }
+
+    /// On the leader: whether a change of members may be under way.
+    pub fn is_changing(&self) -> bool {
+        self.node.raft.has_pending_conf() || self.node.store().configuration.is_joint()
     }
 
     /// Applies a committed change of members; the result belongs into the shard's descriptor, in the same batch as the applied index.

@@ -228,12 +228,14 @@ impl Archiver {
             let problem = self.backfill.problem(shard).map(problem_of);
             return Some(SourceNeed::Files { absent_bytes: attachment.absent_bytes(), total_bytes: attachment.total_bytes(), problem });
         }
-        self.open.as_ref().filter(|open| open.may_have_source() && replica.is_serving())?;
+        self.open.as_ref().filter(|open| (open.may_have_source() || cx.node.is_seeded(shard)) && replica.is_serving())?;
         // A shard splits only after its first checkpoint, but either half may inherit cold values that could not be copied.
         if replica.last_split().is_none() && !self.has_checkpoint(cx, shard) {
             return Some(SourceNeed::Checkpoint);
         }
-        (!self.freezing.has_adopted(shard)).then_some(SourceNeed::ColdValues)
+        let is_done =
+            if cx.node.is_seeded(shard) { self.freezing.has_archived_adoption(replica) } else { self.freezing.has_adopted(shard) };
+        (!is_done).then_some(SourceNeed::ColdValues)
     }
 }
 

@@ -7,11 +7,8 @@ use strata_archive::{
     format::documents::{ClusterDocument, Lifetime, MemberDocument, ShardDocument, TableDocument},
 };
 use strata_base::{Epoch, Hlc, ShardId, StreamRole, TableId};
-use strata_node_api::{Catalog, STREAMS_SETTING, Table, TableShard, TableState};
+use strata_node_api::{Catalog, LOAD_SETTING, STREAMS_SETTING, Table, TableShard, TableState};
 use strata_raft_group::Start;
-
-/// The setting of a table that says what it was loaded from.
-const LOAD: &str = "load";
 
 /// Makes a document say what a catalog says; what changes does so at `now_ms`.
 pub(crate) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: u64) {
@@ -41,7 +38,7 @@ pub(crate) fn follow(document: &mut ClusterDocument, catalog: &Catalog, now_ms: 
         }
         if let Some(Table { state: TableState::Serving, load, .. }) = table {
             described.lifetime.since_ms.get_or_insert(now_ms);
-            described.settings.extend(load.iter().map(|load| (LOAD.to_owned(), serde_json::json!(load))));
+            described.settings.extend(load.iter().map(|load| (LOAD_SETTING.to_owned(), serde_json::json!(load))));
         } else if table.is_some_and(|table| table.state == TableState::Closing) || catalog.has_dropped(described.table) {
             described.lifetime.until_ms = Some(now_ms);
         }
@@ -87,7 +84,8 @@ fn shard_document(table: TableId, shard: &TableShard) -> ShardDocument {
         members: shard.members.iter().map(|member| MemberDocument { peer: member.peer, store: member.store, voter: true }).collect(),
         forks: Vec::new(),
         origin: None,
-        start: shard.origin.as_ref().map_or(empty, cut_of),
+        // The forced recoveries of a seed's source are not this shard's.
+        start: shard.origin.as_ref().map_or(empty, |origin| Cut { fork_epoch: 0, ..cut_of(origin) }),
         split_from: None,
     }
 }
@@ -102,7 +100,7 @@ pub fn first_catalog(first: &ClusterDocument) -> Catalog {
         let own = first.shards.iter().filter(|shard| shard.table == described.table);
         let mut shards: Vec<_> = own.map(|shard| TableShard::serving(shard.shard, shard.slots)).collect();
         shards.sort_by_key(|shard| shard.slots);
-        let load = described.settings.get(LOAD).and_then(|load| serde_json::from_value(load.clone()).ok());
+        let load = described.settings.get(LOAD_SETTING).and_then(|load| serde_json::from_value(load.clone()).ok());
         Table { id: described.table, name: described.name.clone(), state: TableState::Serving, shards, load }
     };
     let tables: Vec<Table> = first.tables.iter().filter(|table| table.table != TableId::DEFAULT).map(table).collect();

@@ -124,10 +124,15 @@ impl Freezing {
         self.shards.get(&shard).is_some_and(|led| led.timetable.has_adopted())
     }
 
-    /// Whether that is archived, too, and long enough ago.
+    /// Whether that is archived, too.
+    pub(super) fn has_archived_adoption(&self, replica: &ReplicaStatus) -> bool {
+        self.shards.get(&replica.shard).and_then(|led| led.adopted).is_some_and(|(index, _)| index <= replica.archived.index)
+    }
+
+    /// Whether it was archived long enough ago.
     pub(super) fn is_independent(&self, replica: &ReplicaStatus, now_ms: u64) -> bool {
         let adopted = self.shards.get(&replica.shard).and_then(|led| led.adopted);
-        adopted.is_some_and(|(index, since_ms)| index <= replica.archived.index && since_ms + limits::INDEPENDENCE_MARGIN_MILLIS <= now_ms)
+        self.has_archived_adoption(replica) && adopted.is_some_and(|(_, since_ms)| since_ms + limits::INDEPENDENCE_MARGIN_MILLIS <= now_ms)
     }
 
     /// The shard of a turn, unless that is over.
@@ -244,7 +249,9 @@ impl Archiver {
         // Nothing leaves the volumes before the shard can be restored.
         let archived = cx.shards.statuses().filter(|replica| !is_added || replica.is_archived_at_all());
         for (replica, term) in archived.filter_map(|replica| Some((replica, serving_term(replica, &self.compared)?))) {
-            let timetable = Timetable::new(now_ms, policy, is_restored || replica.unfinished_birth(cx.node.routes.catalog()).is_some());
+            let may_borrow =
+                is_restored || cx.node.is_seeded(replica.shard) || replica.unfinished_birth(cx.node.routes.catalog()).is_some();
+            let timetable = Timetable::new(now_ms, policy, may_borrow);
             let new = || LedShard {
                 term,
                 timetable: timetable.with_jitter(policy, &mut cx.env.rng),

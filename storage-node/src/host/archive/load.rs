@@ -1,4 +1,4 @@
-//! The load of a staged table, which is fetched like a restore.
+//! The load or the seed of a staged table, which is fetched like a restore.
 
 use super::{
     Archiver,
@@ -41,7 +41,7 @@ impl Archiver {
             return self.report_restore(&cx.view()).is_some_and(|report| report.state == RestoreState::Ready);
         }
         self.abandon_restore(cx);
-        self.order_restore(cx, order) == Answer::Done
+        self.begin_restore(cx, order, true) == Answer::Done
     }
 }
 

@@ -105,6 +105,11 @@ enum Held {
 impl Archiver {
     /// Begins a restore, or says how far it is.
     pub(crate) fn order_restore<T>(&mut self, cx: &mut ArchiveContext<'_, T>, order: RestoreOrder) -> Answer {
+        self.begin_restore(cx, order, false)
+    }
+
+    /// The same. With `is_partial`, the order may leave out other tables of its source.
+    pub(super) fn begin_restore<T>(&mut self, cx: &mut ArchiveContext<'_, T>, order: RestoreOrder, is_partial: bool) -> Answer {
         let refused = |class, message: String| Answer::Refused { class, message };
         let (own, now_ms) = (cx.node.identity.store, cx.env.now.monotonic_ms);
 
@@ -132,7 +137,7 @@ impl Archiver {
         }
         let cuts = order.shards.iter().map(|shard| (shard.origin.shard, cut_of(&shard.origin))).collect();
         let are_lost = wanted.values().all(|wanted| wanted.origin.shard == wanted.shard);
-        let shards = if are_lost { Selection::Only(wanted.keys().copied().collect()) } else { Selection::All };
+        let shards = if are_lost || is_partial { Selection::Only(wanted.keys().copied().collect()) } else { Selection::All };
         // The operator compared the entries of overlapping runs when it planned these cuts.
         let options = Options { incarnation: Some(order.incarnation), accept_damage: order.accept_damage, shards, ..Options::default() };
         let place = Place { store: order.source.store.clone(), bucket: order.source.bucket.clone() };

@@ -6,6 +6,7 @@ use super::{
         append::Appends,
         group_commit::GroupCommit,
         memory::{LoopMemory, loop_share},
+        promise::Floors,
     },
     read::{barrier::BarrierRound, follower::FollowerReads, read_index::ReadIndexes},
     status::Usage,
@@ -48,6 +49,7 @@ pub(super) struct Shared<T> {
     pub(super) group_commit: GroupCommit,
     pub(super) memory: LoopMemory,
     pub(super) read_indexes: ReadIndexes,
+    pub(super) floors: Floors,
     pub(super) barrier_round: BarrierRound,
     pub(super) follower_reads: FollowerReads,
     /// Whether the log that waits for the archive had reached its bound at the last tick.
@@ -78,6 +80,7 @@ impl<T> Shared<T> {
             group_commit: GroupCommit::new(loops),
             memory: LoopMemory::default(),
             read_indexes: ReadIndexes::default(),
+            floors: Floors::default(),
             barrier_round: BarrierRound::default(),
             follower_reads: FollowerReads::of_life(life),
             is_log_at_bound: false,

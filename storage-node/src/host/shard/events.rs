@@ -3,6 +3,7 @@
 use super::{
     Maintenance, ShardTurn,
     lifecycle::{damage, divergence, split_child},
+    raft::promise,
     read::{barrier::Reading, disk::DiskReadReturn, log},
     replica::Replica,
     write::{durability, holds, queue::Queued, trim},
@@ -86,6 +87,8 @@ impl<T> ShardTurn<'_, T> {
             PeerMessage::History(check) => self.with_replica(check.shard, |replica, cx| divergence::on_check(replica, cx, store, check)),
             PeerMessage::Confirm { round, leads } => self.on_confirm(store, round, leads),
             PeerMessage::Confirmed { round, leads } => self.on_confirmed(store, round, &leads),
+            PeerMessage::Promise(asked) => self.with_replica(asked.lead.shard, |replica, cx| promise::keep(replica, cx, store, asked)),
+            PeerMessage::Promised(kept) => self.with_replica(kept.lead.shard, |replica, _| promise::on_promised(replica, kept)),
             PeerMessage::AskCommitted { round, shards } => self.on_ask_committed(store, round, shards),
             PeerMessage::Committed { round, led } => self.on_committed(round, &led),
             PeerMessage::Archived { .. } | PeerMessage::OfArchive { .. } => {
@@ -175,6 +178,7 @@ impl<T> ShardTurn<'_, T> {
     pub(crate) fn on_log_written(&mut self, number: u64) {
         self.cx.note_durable(number);
         split_child::answer_recorded(&mut self.cx);
+        promise::answer_durable(self.replicas, &mut self.cx);
         for replica in self.replicas.values_mut().filter(|replica| replica.raft.awaits_disk() || replica.writes.has_queued()) {
             replica.release_in_flight(&mut self.cx);
             self.cx.touch(replica.shard);

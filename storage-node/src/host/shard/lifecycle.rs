@@ -189,6 +189,7 @@ impl<T> ShardTurn<'_, T> {
         let peer = replica.group.peer();
         self.cx.env.note(HostEvent::ReplicaRemoved { shard, peer });
         Arc::make_mut(self.gone).insert(shard, peer);
+        self.cx.shared.floors.forget(shard);
         let states = vec![(LogState::Replica, ReplicaRecord::Gone { peer }.encode())];
         // The group of a replica that stopped when it was opened knows nothing of its log. What stayed of that would be taken for the log of the next member
         // on this store.

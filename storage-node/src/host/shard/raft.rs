@@ -11,6 +11,7 @@ pub(super) mod log_truncation;
 pub(super) mod membership;
 pub(super) mod memory;
 pub(super) mod messages;
+pub(super) mod promise;
 pub(super) mod ready;
 pub(super) mod snapshot;
 pub(super) mod snapshot_transfer;

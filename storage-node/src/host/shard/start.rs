@@ -76,6 +76,8 @@ impl<T> ShardTurn<'_, T> {
                 }
             }
         }
+        let tables = self.replicas.values().map(|replica| (replica.shard, replica.descriptor.as_ref().map(|descriptor| descriptor.table)));
+        self.cx.shared.floors.load(&self.cx.env.log, tables);
         let stopped = self.replicas.values().filter_map(|replica| Some((replica.shard, replica.stopped.clone()?)));
         for (shard, reason) in stopped.collect::<Vec<_>>() {
             self.cx.env.note(HostEvent::ReplicaStopped { shard, reason });

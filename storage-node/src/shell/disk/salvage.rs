@@ -173,7 +173,7 @@ impl Salvage {
                 let term = term_of(row.end - 1);
                 let vote = stored.filter(|stored| stored.term >= term).unwrap_or(HardState { term, ..HardState::default() });
                 batch.states.push((LogState::HardState, HardState { commit: base.0, ..vote }.encode()));
-                for state in [LogState::Diverged, LogState::Anchor] {
+                for state in [LogState::Diverged, LogState::Anchor, LogState::Promised] {
                     batch.states.extend(found.outline.states.get(&state).map(|bytes| (state, Bytes::copy_from_slice(bytes))));
                 }
                 batch.cut_before = Some(*truncated_index + 1);

@@ -2,7 +2,7 @@
 
 use crate::{
     host::{
-        DiskGossip, Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage,
+        DiskGossip, Health, HealthNotice, HeardSighting, HistoryCheck, KeeperAnswer, LeadTerm, Led, NotDone, Outcome, PeerMessage, Promise,
         ShardSize, SyncGossip,
     },
     limits,
@@ -56,9 +56,10 @@ pub fn to_wire(message: PeerMessage) -> proto::Message {
         PeerMessage::History(check) => Kind::HistoryCheck(history_to_wire(check)),
         PeerMessage::Confirm { round, leads } => Kind::Confirm(leads_to_wire(round, leads)),
         PeerMessage::Confirmed { round, leads } => Kind::Confirmed(leads_to_wire(round, leads)),
+        PeerMessage::Promise(promise) => Kind::Promise(promise_to_wire(promise)),
+        PeerMessage::Promised(promise) => Kind::Promised(promise_to_wire(promise)),
         PeerMessage::AskCommitted { round, shards } => {
-            let shards = shards.into_iter().map(|shard| shard.0).collect();
-            Kind::AskCommitted(proto::AskCommitted { round, shards })
+            Kind::AskCommitted(proto::AskCommitted { round, shards: shards.into_iter().map(|shard| shard.0).collect() })
         }
         PeerMessage::Committed { round, led } => {
             Kind::Committed(proto::Committed { round, led: led.into_iter().map(led_to_wire).collect() })
@@ -139,6 +140,8 @@ fn kind_from_wire(kind: Kind) -> Option<PeerMessage> {
         Kind::Committed(told) => PeerMessage::Committed { round: told.round, led: told.led.into_iter().map(led_from_wire).collect() },
         Kind::Confirm(asked) => PeerMessage::Confirm { round: asked.round, leads: leads_from_wire(asked) },
         Kind::Confirmed(answer) => PeerMessage::Confirmed { round: answer.round, leads: leads_from_wire(answer) },
+        Kind::Promise(promise) => PeerMessage::Promise(promise_from_wire(promise)),
+        Kind::Promised(promise) => PeerMessage::Promised(promise_from_wire(promise)),
         Kind::Archived(proto::Archived { shard, index, hlc, anchor }) => {
             PeerMessage::Archived { shard: ShardId(shard), index, hlc: Hlc::from_u64(hlc), anchor: LogPlace::from_bytes(anchor) }
         }
@@ -289,6 +292,14 @@ fn sighting_to_wire(sighting: HeardSighting) -> proto::Sighting {
 fn sighting_from_wire(sighting: proto::Sighting) -> HeardSighting {
     let proto::Sighting { incarnation, beat, stood_ms, age_ms } = sighting;
     HeardSighting { incarnation: IncarnationId(incarnation), beat, stood_ms, age_ms }
+}
+
+fn promise_to_wire(Promise { lead: LeadTerm { shard, peer, term }, hlc }: Promise) -> proto::Promise {
+    proto::Promise { shard: shard.0, peer: peer.0, term, hlc: hlc.as_u64() }
+}
+
+fn promise_from_wire(proto::Promise { shard, peer, term, hlc }: proto::Promise) -> Promise {
+    Promise { lead: LeadTerm { shard: ShardId(shard), peer: PeerId(peer), term }, hlc: Hlc::from_u64(hlc) }
 }
 
 fn leads_to_wire(round: u64, leads: Vec<LeadTerm>) -> proto::Leads {

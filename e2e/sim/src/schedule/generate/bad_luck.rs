@@ -2,6 +2,7 @@
 
 use super::scenes::{at, quiet};
 use crate::{
+    limits::{WRITERS_PERIOD, WRITERS_REST},
     planted::Planted,
     schedule::{
         fault::{Amnesia, Disaster, Fault, Loss, Mishap, TimedFault, Victim},
@@ -114,6 +115,26 @@ pub(super) fn set_clocks_back(options: &mut Options, faults: &mut Vec<TimedFault
     (options.skew_stays, options.time_is_sound, options.loses_quorum) = (true, false, false);
     faults.push(at(at_micros, Fault::SetClocks { millis: vec![-3_600_000; options.nodes] }));
     faults.push(at(at_micros, Fault::CrashAll { micros: vec![SECOND; options.nodes] }));
+}
+
+/// In each rest of the writers a node is cut off. Then all nodes restart with clocks that are behind, and that one first. Only the promises keep
+/// the next leaders from writing at a time that readers have passed.
+pub(super) fn draw_slower_successors(options: &mut Options, faults: &mut Vec<TimedFault>, rng: &mut Rng) {
+    (options.skew_stays, options.time_is_sound, options.loses_quorum) = (true, false, false);
+    // A clock that is set right would carry the successors past those times.
+    faults.retain(|timed| !matches!(timed.fault, Fault::SkewClock { .. } | Fault::SetClocks { .. } | Fault::MendClocks));
+    for at_micros in (WRITERS_PERIOD..options.trouble_micros.saturating_sub(3 * SECOND)).step_by(WRITERS_PERIOD as usize) {
+        let cut_off = rng.usize(..options.nodes);
+        let micros = (0..options.nodes).map(|node| if node == cut_off { MILLI } else { rng.u64(MILLI..SECOND) }).collect();
+        faults.push(at(at_micros - rng.u64(WRITERS_REST / 2..WRITERS_REST), Fault::Isolate { whom: Victim::Node(cut_off) }));
+        let restart = [
+            Fault::SetClocks { millis: vec![-5_000 * (at_micros / WRITERS_PERIOD).cast_signed(); options.nodes] },
+            Fault::CrashAll { micros },
+            Fault::MendCuts,
+        ];
+        faults.extend(restart.map(|fault| at(at_micros, fault)));
+    }
+    faults.sort_by_key(|timed| timed.at_micros);
 }
 
 /// True in one of `share` seeds. With a mutant, true if it is the one that needs this.

@@ -13,6 +13,9 @@ use crate::{
 use fastrand::Rng;
 use strata_base::planted::Mistake;
 
+/// In one of so many seeds with a standby, leaders change while the clocks fall back.
+const SLOWER_SUCCESSORS_SHARE: u8 = 6;
+
 /// In one of so many losses something befalls volumes or store before.
 const MISHAPS_SHARE: u8 = 4;
 
@@ -139,9 +142,12 @@ pub(crate) fn draw_streams(run: &mut Run, rng: &mut Rng) {
             Fault::MendCuts | Fault::MendClocks | Fault::StoreReturns | Fault::SnapshotVolume { .. } | Fault::Forget { .. }
         ) || (timed.at_micros >= calm_micros && rng.u8(..one_in) == 0)
     });
-    if run.planted == Some(Planted::Rule(Mistake::StreamAwaitsClocks)) {
+    if matches!(run.planted, Some(Planted::Rule(Mistake::StreamAwaitsClocks | Mistake::PromotedBehindSource))) {
         (run.faults, run.losses) = (Vec::new(), Vec::new());
         super::bad_luck::set_clocks_back(options, &mut run.faults, 5 * SECOND);
+    }
+    if run.planted.map_or(pair.is_some() && rng.u8(..SLOWER_SUCCESSORS_SHARE) == 0, Planted::needs_slower_successor) {
+        super::bad_luck::draw_slower_successors(options, &mut run.faults, rng);
     }
     // The admin restores only the default table.
     run.losses.truncate(usize::from(pair.is_none()));

@@ -1,4 +1,4 @@
-//! The passes of `strata-follow mirror`, one for each direction. It restarts at any step, and its batches are lost, late and repeated.
+//! The passes of `strata-follow mirror`, one or two workers for each direction. It restarts at any step, and its batches are lost, late and repeated.
 
 use super::{
     phase::Phase,
@@ -20,15 +20,15 @@ use strata_kv::{
         change_stream::{Role, hlc_of},
         mirror::{Batch, Page, ReadRequest, ShardStatus},
     },
-    upkeep::mirror::{Pass, Plan, Window, plan},
+    upkeep::mirror::{Pass, Plan, Window, plan, share},
 };
 use strata_node::change_stream::{Audience, limits};
 
 /// The mirrors of both directions.
 #[derive(Default)]
 pub(crate) struct Mirrors {
-    /// In the order of [`PAIR`], by their standbys.
-    sides: [Mirror; 2],
+    /// The first workers in the order of [`PAIR`], by their standbys, and then the second ones.
+    workers: [Mirror; 4],
 }
 
 #[derive(Default)]
@@ -51,8 +51,8 @@ enum Stage {
     SourceStatus(Vec<ShardStatus>, Vec<Sent>),
     /// For which shards it was planned, and since when it reads.
     Read(Pass, Vec<ShardStatus>, u64),
-    /// It reads a page for the window, which has slid to these shards.
-    ReadAhead(Vec<ShardStatus>, u64),
+    /// Since when it reads a page for the window.
+    ReadAhead(u64),
     Apply(Vec<Batch>, Vec<Sent>),
 }
 
@@ -65,15 +65,15 @@ impl Mirrors {
         router: &mut Router,
         phase: Phase,
     ) -> Result<(), Violation> {
-        for side in 0..PAIR.len() {
+        for worker in 0..PAIR.len() * workers_per_side(cx) {
             let floor_ms = self.floor_ms(cx, committed);
-            let mirror = &mut self.sides[side];
+            let mirror = &mut self.workers[worker];
             if phase == Phase::Working && cx.rng.streams.u16(..800) == 0 {
                 (mirror.stage, mirror.reader, mirror.window) = (Stage::Begin, None, None);
                 mirror.paused_until = cx.now() + cx.rng.streams.u64(..2 * SECOND);
             }
             if !mirror.is_lost && cx.now() >= mirror.paused_until {
-                mirror.stage = mirror.step(cx, cluster, committed, router, side, floor_ms)?;
+                mirror.stage = mirror.step(cx, cluster, committed, router, worker, floor_ms)?;
                 if matches!(mirror.stage, Stage::Begin) {
                     mirror.paused_until = cx.now() + cx.rng.streams.u64(..80 * MILLI);
                 }
@@ -84,7 +84,7 @@ impl Mirrors {
 
     /// Whether there is a pair whose mirrors can go on.
     pub(crate) fn is_mirroring(&self, cx: &Context) -> bool {
-        cx.options.has_pair() && !self.sides.iter().any(|mirror| mirror.is_lost)
+        cx.options.has_pair() && !self.workers.iter().any(|mirror| mirror.is_lost)
     }
 
     /// The oldest time that a standby needs, in milliseconds since the Unix epoch. A real retention is far longer than a mirror's lag.
@@ -104,7 +104,7 @@ impl Mirrors {
 
     /// The state of the pair, for a failure's sentence.
     pub(crate) fn describe(&self, committed: &CommittedLog) -> String {
-        let readers: Vec<_> = self.sides.iter().filter_map(|mirror| mirror.reader.as_ref()).map(Reader::describe).collect();
+        let readers: Vec<_> = self.workers.iter().filter_map(|mirror| mirror.reader.as_ref()).map(Reader::describe).collect();
         let shards: Vec<_> = PAIR.into_iter().flat_map(|table| committed.shards_of(table, SlotRange::ALL)).collect();
         format!("{readers:?} between {shards:?}")
     }
@@ -118,10 +118,10 @@ impl Mirror {
         cluster: &Cluster,
         committed: &mut CommittedLog,
         router: &mut Router,
-        side: usize,
+        worker: usize,
         floor_ms: u64,
     ) -> Result<Stage, Violation> {
-        let (own, source) = (PAIR[side], PAIR[1 - side]);
+        let (own, source) = (PAIR[worker % 2], PAIR[1 - worker % 2]);
         let stage = std::mem::take(&mut self.stage);
         let replies = match &stage {
             Stage::OwnStatus(calls) | Stage::SourceStatus(_, calls) | Stage::Apply(_, calls) => router.take_replies(cx, calls),
@@ -130,21 +130,25 @@ impl Mirror {
         let Some(replies) = replies else { return Ok(stage) };
         let next = match stage {
             Stage::Begin => ask_status(cx, cluster, router, own).map(Stage::OwnStatus),
-            Stage::OwnStatus(_) => statuses(&replies).and_then(|shards| {
-                self.window.take_if(|window| !window.slide(&shards));
-                if self.window.is_some() && !Window::needs_plan(&shards) {
-                    return Some(Stage::ReadAhead(shards, cx.now()));
+            Stage::OwnStatus(_) => {
+                let Some(all) = statuses(&replies) else { return Ok(Stage::Begin) };
+                let shards = share(&all, worker / 2, workers_per_side(cx)).to_vec();
+                self.slide(committed, source, &shards)?;
+                match &self.window {
+                    _ if shards.is_empty() => None,
+                    Some(_) if !Window::needs_plan(&shards) => Some(Stage::ReadAhead(cx.now())),
+                    _ => ask_status(cx, cluster, router, source).map(|calls| Stage::SourceStatus(shards, calls)),
                 }
-                Some(Stage::SourceStatus(shards, ask_status(cx, cluster, router, source)?))
-            }),
+            }
             Stage::SourceStatus(shards, _) => match statuses(&replies).map(|sources| (plan(&shards, &sources), sources)) {
                 Some((Err(trouble), sources)) => {
                     return Err(Check::Mirror.says(format!("the mirror finds {trouble:?} without cause: {shards:?} follow {sources:?}")));
                 }
                 Some((Ok(Plan::Pass(pass)), _)) if self.window.is_some() && (!pass.is_draining() || cx.rng.streams.bool()) => {
-                    Some(Stage::ReadAhead(shards, cx.now()))
+                    Some(Stage::ReadAhead(cx.now()))
                 }
                 Some((Ok(Plan::Pass(pass)), _)) => {
+                    let pass = pass.for_all(&shards).filter(|_| cx.rng.streams.u8(..4) > 0).unwrap_or(pass);
                     self.open_reader(cx, cluster, source, pass.read);
                     Some(Stage::Read(pass, shards, cx.now()))
                 }
@@ -161,14 +165,15 @@ impl Mirror {
                     None => Stage::Read(pass, shards, since),
                 })
             }
-            Stage::ReadAhead(shards, since) => {
+            Stage::ReadAhead(since) => {
                 let page = self.read_page(cx, cluster, committed, router, (StreamId::MAX, since), floor_ms)?;
                 self.window.as_mut().map(|window| match page {
                     Some(page) => {
                         window.push(page);
-                        send_batches(cx, cluster, router, own, window.batches(&shards))
+                        let batches = if cx.rng.streams.u8(..20) == 0 { window.last_batches() } else { window.batches() };
+                        send_batches(cx, cluster, router, own, batches)
                     }
-                    None => Stage::ReadAhead(shards, since),
+                    None => Stage::ReadAhead(since),
                 })
             }
             Stage::Apply(batches, _) => {
@@ -179,6 +184,20 @@ impl Mirror {
             }
         };
         Ok(next.unwrap_or_default())
+    }
+
+    /// Slides the window, and checks the position that the mirror would report.
+    fn slide(&mut self, committed: &CommittedLog, source: TableId, shards: &[ShardStatus]) -> Result<(), Violation> {
+        self.window.take_if(|window| !window.slide(shards));
+        let Some(reported) = self.window.as_ref().and_then(Window::position) else { return Ok(()) };
+        let lacked = |shard: &ShardStatus| {
+            let later = committed.stream(source).after(shard.state.position.id, shard.slots);
+            later.take_while(|change| change.id <= reported.id).find(|change| change.note.origin == 0)
+        };
+        match shards.iter().find_map(lacked) {
+            Some(change) => Err(Check::Mirror.says(format!("the mirror reports {reported:?}, and its standby lacks {change:?}"))),
+            None => Ok(()),
+        }
     }
 
     fn open_reader(&mut self, cx: &mut Context, cluster: &Cluster, source: TableId, read: ReadRequest) {
@@ -222,6 +241,11 @@ impl Mirror {
             }
         }
     }
+}
+
+/// Two for half of the pairs.
+fn workers_per_side(cx: &Context) -> usize {
+    cx.options.streams.and_then(|streams| streams.pair).map_or(1, |[east, west]| usize::from(east + west) % 2 + 1)
 }
 
 fn ask_status(cx: &mut Context, cluster: &Cluster, router: &mut Router, table: TableId) -> Option<Vec<Sent>> {

@@ -3,6 +3,7 @@
 use super::{
     mirror::Mirrors,
     router::{NAMES, name_of},
+    seed::Seeder,
 };
 use crate::{
     checkers::{
@@ -42,6 +43,7 @@ pub(crate) struct Pair {
     is_switching: bool,
     /// No switchover begins before this time.
     calm_until: u64,
+    seeder: Seeder,
 }
 
 impl Pair {
@@ -51,11 +53,11 @@ impl Pair {
         let catalog = cluster.catalog();
         let mut next = Catalog { feature_level: FeatureLevel::NEWEST, ..catalog.clone() };
         if catalog.tables.is_empty() {
-            (next.tables, next.last_table) =
-                (PAIR.into_iter().zip(counts).map(|(id, count)| staged_table(cx, cluster, id, count)).collect(), PAIR[1]);
+            let staged = |(id, count)| staged_table(cx, cluster, (id, name_of(id)), SlotRange::split_evenly(count));
+            (next.tables, next.last_table) = (PAIR.into_iter().zip(counts).map(staged).collect(), PAIR[1]);
             let roles = [StreamRole::Primary, StreamRole::Primary, StreamRole::Standby];
             next.streams = NAMES.into_iter().map(str::to_owned).zip(roles).collect();
-        } else if catalog.in_state(TableState::Staged).next().is_some() {
+        } else if catalog.in_state(TableState::Staged).any(|table| PAIR.contains(&table.id)) {
             for table in next.tables.iter_mut().filter(|table| table.shard_ids().all(|shard| cluster.leader(shard).is_some())) {
                 table.state = TableState::Serving;
                 table.shards.iter_mut().for_each(|shard| shard.members.clear());
@@ -64,6 +66,7 @@ impl Pair {
         } else {
             self.switch_over(cx, committed, &mut next, may_switch);
             split(cx, cluster, admin, &mut next);
+            self.seeder.step(cx, cluster, committed, PAIR[self.primary], &mut next);
         }
         admin.orders.change_catalog(cx, cluster, &catalog, next);
     }
@@ -87,15 +90,15 @@ impl Pair {
     }
 }
 
-fn staged_table(cx: &Context, cluster: &Cluster, id: TableId, count: u16) -> Table {
+pub(super) fn staged_table(cx: &Context, cluster: &Cluster, (id, name): (TableId, &str), slots: Vec<SlotRange>) -> Table {
     let shard = |(ordinal, slots): (usize, SlotRange)| {
         let store = |nth: usize| cluster.nodes[(id.0 as usize + ordinal + nth) % cluster.nodes.len()].store();
         let member = |nth| Member { peer: PeerId(nth as u64 + 1), store: store(nth), role: MemberRole::Voter };
         let members = (0..cx.options.replicas).map(member).collect();
         TableShard { shard: ShardId::derive(cluster.id.incarnation.0, id.0, ordinal as u32), slots, members, origin: None }
     };
-    let shards = SlotRange::split_evenly(count).into_iter().enumerate().map(shard).collect();
-    Table { id, name: name_of(id).to_owned(), state: TableState::Staged, shards, load: None }
+    let shards = slots.into_iter().enumerate().map(shard).collect();
+    Table { id, name: name.to_owned(), state: TableState::Staged, shards, load: None }
 }
 
 fn split(cx: &mut Context, cluster: &Cluster, admin: &Admin, next: &mut Catalog) {

@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     checkers::contents::PAIR,
+    limits::{WRITERS_PERIOD, WRITERS_REST},
     models::cluster::Cluster,
     runtime::Context,
     violation::{Check, Violation},
@@ -83,6 +84,10 @@ fn choose(rng: &mut Rng, flushes_all: bool) -> (String, Call) {
     (key, Call { name, arguments })
 }
 
+pub(super) fn is_resting(cx: &Context) -> bool {
+    !cx.options.time_is_sound && cx.now() % WRITERS_PERIOD >= WRITERS_PERIOD - WRITERS_REST
+}
+
 impl Writers {
     pub(super) fn step(
         &mut self,
@@ -94,7 +99,7 @@ impl Writers {
     ) -> Result<(), Violation> {
         for nth in 0..self.open.len() {
             self.open[nth] = match self.open[nth].take() {
-                None if phase == Phase::Draining || cx.rng.streams.bool() => None,
+                None if phase == Phase::Draining || is_resting(cx) || cx.rng.streams.bool() => None,
                 None => self.begin_write(cx, cluster, router, pair),
                 Some(open) => match router.take_replies(cx, &open.sent).as_deref() {
                     None => Some(open),

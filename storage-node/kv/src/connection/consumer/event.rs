@@ -57,7 +57,7 @@ impl Change {
     pub fn to_event(&self, read: SlotRange) -> Reply {
         let mut fields = Fields(Vec::with_capacity(14));
         match self.note.kind {
-            NoteKind::Reset | NoteKind::Staged => fields.add("op", self.note.operation.clone()),
+            NoteKind::Reset | NoteKind::Staged | NoteKind::Side => fields.add("op", self.note.operation.clone()),
             NoteKind::Flush { database, slots } => {
                 let shown = if slots == SlotRange::ONE { SlotRange::ALL } else { slots.overlap(read).unwrap_or(slots) };
                 fields.add_database(database);

@@ -166,6 +166,10 @@ impl Command {
                 return;
             }
             NoteKind::Flush { .. } | NoteKind::Reset => return self.push(change, changes),
+            NoteKind::Side => {
+                (change.key, change.record) = std::mem::take(&mut self.record);
+                return self.push(change, changes);
+            }
             NoteKind::Renamed => change.previous_key = changes.last().map(|away| away.key.clone()).unwrap_or_default(),
             NoteKind::Whole | NoteKind::Patch | NoteKind::RenamedAway => {}
         }

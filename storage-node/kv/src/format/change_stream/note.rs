@@ -11,7 +11,7 @@ const ALL_DATABASES: u8 = 0xff;
 ///
 /// ```text
 /// kind(1) [origin(8)] [database(1) first_slot(2) last_slot(2)] length(1) operation
-/// kind    1 whole, 2 patch, 3 renamed away, 4 renamed, 5 flush, 6 staged, 7 reset; plus 128 where there is an origin
+/// kind    1 whole, 2 patch, 3 renamed away, 4 renamed, 5 flush, 6 staged, 7 reset, 8 side; plus 128 where there is an origin
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
@@ -45,6 +45,8 @@ pub enum NoteKind {
     Staged,
     /// A forced recovery may have taken earlier changes back. Readers make this note; no entry has it.
     Reset,
+    /// They write or remove a lock, or a reply of ONCE. Only a mirror needs it. From feature level 13 on.
+    Side,
 }
 
 impl Note {
@@ -62,6 +64,7 @@ impl Note {
             NoteKind::Flush { .. } => 5,
             NoteKind::Staged => 6,
             NoteKind::Reset => 7,
+            NoteKind::Side => 8,
         };
         out.put_u8(if self.origin == 0 { number } else { number | HAS_ORIGIN });
         if self.origin != 0 {
@@ -92,6 +95,7 @@ impl Note {
             }
             6 => NoteKind::Staged,
             7 => NoteKind::Reset,
+            8 => NoteKind::Side,
             _ => return None,
         };
         let length = usize::from(from.try_get_u8().ok()?);

@@ -8,7 +8,8 @@
 //!
 //! It is an ordinary row, so snapshots, splits and restores carry it along with exactly the data that it describes.
 
-use crate::{StreamId, format::record::take_id};
+use super::hlc_of;
+use crate::{StreamId, format::record::take_id, limits};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use strata_base::{Hlc, IncarnationId, TableId};
 use xxhash_rust::xxh3::xxh3_64;
@@ -20,6 +21,11 @@ pub const STATE_KEY: &[u8] = &[0xff, 0, 3, 0, 0, 0, 0];
 /// The id of a table's stream; never 0.
 pub fn stream_of(incarnation: IncarnationId, table: TableId) -> u64 {
     xxh3_64([incarnation.0, table.0.into()].map(u64::to_be_bytes).as_flattened()).max(1)
+}
+
+/// The id that a seed's stream has until its table serves.
+pub(crate) fn provisional(stream: u64) -> u64 {
+    !stream
 }
 
 /// What a shard does.
@@ -81,6 +87,18 @@ pub struct State {
 }
 
 impl Position {
+    /// Its form in MIRROR REPORT.
+    pub fn to_bytes(self) -> Bytes {
+        let mut out = BytesMut::new();
+        self.encode(&mut out);
+        out.freeze()
+    }
+
+    /// Reads that form.
+    pub fn from_bytes(mut bytes: &[u8]) -> Option<Position> {
+        Position::decode(&mut bytes).filter(|_| bytes.is_empty())
+    }
+
     pub(crate) fn encode(self, out: &mut BytesMut) {
         out.put_u64(self.stream);
         out.put_slice(&self.id.to_be_bytes());
@@ -95,6 +113,13 @@ impl State {
     /// The time at which a standby was cloned. Zero if it is no clone, or has gone back to a staged write from before that time.
     pub(crate) fn cut(&self) -> Hlc {
         if self.inherited == Position::default() { self.promoted } else { Hlc::ZERO }
+    }
+
+    /// The HLC behind which a promoted shard goes on, so that its fencing tokens exceed those of its source.
+    pub fn inherited_hlc(&self) -> Hlc {
+        // No stream has data at the last id. A source that is further ahead than the longest lease has a broken clock.
+        let end = Some(self.inherited.id).filter(|id| *id < StreamId::MAX).map_or(Hlc::ZERO, hlc_of);
+        end.min(Hlc::from_millis(self.promoted.millis() + limits::LOCK_MILLIS_MAX))
     }
 
     /// The state that a put into the meta family writes, if it is that row.

@@ -205,7 +205,7 @@ fn recovery_entry<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, end: Option<
     let text = |(number, bytes): &Numbered| (cx.shared.archive_epoch.qualify(*number), String::from_utf8_lossy(bytes).into_owned());
     Ok(RecoveryEntry {
         member: (replica.group.peer(), cx.node.identity.store),
-        hlc: replica.applied.hlc.next(cx.env.now_ms),
+        hlc: replica.applied.hlc.max(cx.shared.floors.of(replica.shard)).next(cx.env.now_ms),
         fork: end.as_ref().map(|end| (end.cut.index, end.cut.hlc)),
         checkpoint: end.as_ref().and_then(|end| end.checkpoint.as_ref()).map(text),
         cluster: end.as_ref().filter(|_| is_first).and_then(|end| end.cluster.as_ref()).map(text),

@@ -50,6 +50,7 @@ impl<T> Replica<T> {
             if !planted(Mistake::HlcOfOwn) {
                 self.writes.raise_hlc(self.applied.hlc);
             }
+            self.writes.raise_hlc(cx.shared.floors.of(self.shard));
             cx.feed(Feed::Lead(Box::new(self.status(cx))));
             // Other nodes hold commands until they hear of a new half.
             if self.unpublished_split(cx.node).is_some() {

@@ -1,5 +1,6 @@
 //! Changes of the members of a shard, which the operator orders.
 
+use super::promise;
 use crate::{
     descriptor::{Descriptor, standing},
     host::{
@@ -56,6 +57,9 @@ impl<T> ShardTurn<'_, T> {
         if let Some((store, known)) = second_on_store(descriptor, changes) {
             let message = format!("store {store} has member {known} of shard {shard} already: remove that first, or choose another store");
             return refused(RefusalClass::Conflict, message);
+        }
+        if !promise::log_floor(replica, &mut self.cx) {
+            return refused(RefusalClass::NotReady, format!("shard {shard} takes no entry at this moment"));
         }
         let raft_changes: Vec<Change> = changes
             .iter()

@@ -64,6 +64,7 @@ impl<T> ShardTurn<'_, T> {
             // Its leader sees by the next heartbeat what is missing, and sends it again.
             return;
         }
+        self.cx.shared.floors.hear(shard, bytes);
         match replica.group.receive_within(bytes, &mut self.cx.shared.memory.readable_bytes) {
             Ok(()) => {}
             // This shard has kept its leader, and so can replace the replica. Others need the store, which a quarantine would take again.

@@ -122,7 +122,7 @@ impl<T> Replica<T> {
     fn send_messages(&mut self, cx: &mut LoopContext<'_, T>, messages: Vec<Message>) {
         for message in messages {
             let Some(to) = self.store_of(message.to.0) else { continue };
-            let bytes = Bytes::from(message.bytes);
+            let bytes = cx.shared.floors.attach(self.shard, Bytes::from(message.bytes));
             if let (Some(holds), Some(tablet)) = (message.snapshot, &self.tablet) {
                 let (shard, from_peer, tablet) = (self.shard, self.group.peer(), Arc::clone(tablet));
                 self.raft.copies.begin(message.to, holds, cx.env.now.monotonic_ms);

@@ -7,7 +7,7 @@ use crate::{
     host::{
         Command, Effect, NotDone, Outcome,
         env::ReadOnlyLog,
-        shard::{context::LoopContext, replica::Replica},
+        shard::{context::LoopContext, raft::promise, replica::Replica},
     },
 };
 use strata_base::{
@@ -31,6 +31,7 @@ pub struct LogRead<T> {
     truncated: u64,
     /// The last index that is applied, and in this node's log.
     last: u64,
+    /// The last applied index, and an HLC that no later entry is up to.
     applied: (u64, Hlc),
 }
 
@@ -40,19 +41,19 @@ pub(in crate::host::shard) fn on_call<T>(
     cx: &mut LoopContext<'_, T>,
     Command { call, token, shard, .. }: Command<T>,
 ) {
-    if let [_, _, _, reason, message] = &call.arguments[..] {
-        replica.writes.stream.hear_mirror(cx.env.now.monotonic_ms, reason, message);
+    if let [_, _, _, reason, message, positions @ ..] = &call.arguments[..] {
+        replica.writes.stream.hear_mirror(cx.env.now.monotonic_ms, reason, message, positions);
         return cx.env.done(token, Outcome::Reply(Reply::OK));
     }
     let Some(mut question) = call.arguments.get(1).and_then(|question| Question::decode(question)) else {
         return cx.env.done(token, Outcome::Reply(Reply::Error(ErrorReply::SYNTAX)));
     };
+    let mut applied = (replica.applied.index, promise::closed(replica));
     let (Some(&state), Some(descriptor), Some(incarnation)) = (replica.writes.stream.settled(), &replica.descriptor, cx.node.incarnation())
     else {
         return cx.env.refuse(token, NotDone::Busy);
     };
-    let (stream, recoveries, mut applied) =
-        (state.stream, descriptor.recoveries.len() as u64, (replica.applied.index, replica.applied.hlc));
+    let (stream, recoveries) = (state.stream, descriptor.recoveries.len() as u64);
     if planted(Mistake::WatermarkFromClock) {
         applied.1 = applied.1.max(Hlc::from_millis(cx.env.now_ms));
     }
@@ -60,7 +61,7 @@ pub(in crate::host::shard) fn on_call<T>(
     question.place.take_if(|(_, before)| *before != recoveries);
     let log = if question.after < state.since {
         Log::Begins { since: state.since, is_empty: state.began_empty }
-    } else if question.after >= applied.1 {
+    } else if question.after >= replica.applied.hlc {
         Log::Entries { last: applied.0, applied: Some(applied.1), payloads: Vec::new() }
     } else {
         let fork_epoch = descriptor.recoveries.iter().rev().find_map(fork_of).map_or(0, |fork| fork.epoch);

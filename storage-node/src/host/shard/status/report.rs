@@ -24,7 +24,7 @@ impl<T> ShardLoop<T> {
             Some(Problem { class: ProblemClass::ReplicaStopped, message })
         });
         let shards = self.replicas.values().map(|replica| ShardReport {
-            needs_source: source_need(replica, archive),
+            needs_source: source_need(replica, archive.has_parent() || node.is_seeded(replica.shard)),
             shard_loop: u16::try_from(self.shared.number).ok(),
             ..report(replica, env, node)
         });
@@ -38,10 +38,10 @@ impl<T> ShardLoop<T> {
 }
 
 /// A restored replica needs its source unless the archiver knows better.
-fn source_need<T>(replica: &Replica<T>, archive: &ArchiveState) -> Option<SourceNeed> {
+fn source_need<T>(replica: &Replica<T>, is_restored: bool) -> Option<SourceNeed> {
     match replica.attachment() {
         Some(lacks) => Some(SourceNeed::Files { absent_bytes: lacks.absent_bytes(), total_bytes: lacks.total_bytes(), problem: None }),
-        None => (archive.has_parent() && replica.is_serving()).then_some(SourceNeed::ColdValues),
+        None => (is_restored && replica.is_serving()).then_some(SourceNeed::ColdValues),
     }
 }
 

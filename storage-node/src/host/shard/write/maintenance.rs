@@ -166,7 +166,12 @@ impl<T> Replica<T> {
 
     /// Proposes an entry with a fresh HLC and no effects, and returns its index.
     pub(crate) fn propose_stamp(&mut self, cx: &mut LoopContext<'_, T>) -> Option<u64> {
-        if !self.may_step(cx) || !cx.may_propose() {
+        cx.may_propose().then(|| self.force_stamp(cx))?
+    }
+
+    /// The same however full the disk is, and however far the archive lags.
+    pub(crate) fn force_stamp(&mut self, cx: &mut LoopContext<'_, T>) -> Option<u64> {
+        if !self.may_step(cx) {
             return None;
         }
         self.writes.hlc = self.writes.hlc.next(cx.env.now_ms);

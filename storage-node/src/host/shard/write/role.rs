@@ -12,7 +12,11 @@ use crate::{
     change_stream::{Question, limits},
     host::{
         env::Env,
-        shard::{context::LoopContext, replica::Replica},
+        shard::{
+            context::LoopContext,
+            raft::promise::{self, Promises},
+            replica::Replica,
+        },
     },
 };
 use bytes::Bytes;
@@ -23,10 +27,10 @@ use strata_base::{
 };
 use strata_engine::tablet::{TabletChange, TabletFamily};
 use strata_kv::{
-    format::change_stream::{Role, State},
+    format::change_stream::{Position, Role, State},
     upkeep::role::Wanted,
 };
-use strata_node_api::{MirrorReport, StreamReport, TableState};
+use strata_node_api::{MirrorReport, SourceStream, StreamReport, Table, TablePosition, TableState, stream_name};
 
 /// What a leader knows of its shard's stream, in this term.
 #[derive(Default)]
@@ -39,16 +43,19 @@ pub(crate) struct Stream {
     is_settled: bool,
     /// Whether everything else waits for that.
     pub(super) holds_steps: bool,
-    /// A reader waits for an entry with this HLC.
+    pub(in crate::host::shard) promises: Promises,
+    /// A reader waits for this HLC.
     wanted: Hlc,
     /// The highest HLC that readers have seen in the table's logs.
     reached: Hlc,
     /// When [`catch_up`] last ran, in monotonic milliseconds.
     paced_at_ms: Option<u64>,
-    /// When the last clock tick was proposed, in monotonic milliseconds.
+    /// When the last clock tick began, in monotonic milliseconds.
     ticked_ms: u64,
     /// The mirror's last report, and when it came.
     mirror: Option<(u64, MirrorReport)>,
+    /// The position of the whole table in that report.
+    table_position: Option<Position>,
 }
 
 impl Stream {
@@ -83,22 +90,28 @@ impl Stream {
         elapsed_ms.min(limits::PACED_STEP_MILLIS_MAX) * limits::JUMP_MARGIN / (limits::JUMP_MARGIN + 1)
     }
 
-    pub(crate) fn hear_mirror(&mut self, now_ms: u64, reason: &Bytes, message: &Bytes) {
+    pub(crate) fn hear_mirror(&mut self, now_ms: u64, reason: &Bytes, message: &Bytes, positions: &[Bytes]) {
+        let [position, source] = [0, 1].map(|nth| positions.get(nth).and_then(|position| Position::from_bytes(position)));
+        let source = source.map(|Position { stream, id }| SourceStream { id: stream_name(stream), since_ms: id.millis() });
+        self.table_position = position;
         let text = |bytes: &Bytes| String::from_utf8_lossy(&bytes[..bytes.len().min(limits::MIRROR_REPORT_BYTES_MAX)]).into_owned();
-        self.mirror = Some((now_ms, MirrorReport { reason: text(reason), message: text(message) }));
+        self.mirror = Some((now_ms, MirrorReport { reason: text(reason), message: text(message), source }));
     }
 
     pub(crate) fn report<T>(&self, env: &Env<T>) -> Option<StreamReport> {
         let &State { role, stream, position, demoted, .. } = self.settled()?;
-        let (is_standby, name) = (role == Role::Standby, |stream: u64| format!("{stream:016x}"));
+        let is_standby = role == Role::Standby;
         let position_ms = if [0, stream].contains(&position.stream) { demoted.millis() } else { position.id.millis() };
+        let of_table = self.table_position.filter(|of_table| is_standby && of_table.stream == position.stream);
         let is_recent = |(heard_ms, _): &&(u64, _)| env.now.monotonic_ms < heard_ms + limits::MIRROR_REPORT_MILLIS;
         Some(StreamReport {
-            id: name(stream),
+            id: stream_name(stream),
             is_standby,
-            follows: (is_standby && position.stream != 0).then(|| name(position.stream)),
+            follows: (is_standby && position.stream != 0).then(|| stream_name(position.stream)),
             position_ms,
             lag_millis: if is_standby { env.now_ms.saturating_sub(position_ms) } else { 0 },
+            table: of_table
+                .map(|Position { id, .. }| TablePosition { position_ms: id.millis(), lag_millis: env.now_ms.saturating_sub(id.millis()) }),
             mirror: self.mirror.as_ref().filter(is_recent).map(|(_, report)| report.clone()),
         })
     }
@@ -113,8 +126,10 @@ pub(in crate::host::shard) fn watch<T>(replica: &mut Replica<T>, cx: &mut LoopCo
     let loaded = catalog.table(table).filter(|table| table.load.is_some());
     // Its stream must begin behind every id of the table that it replaces, or a consumer would miss the switch.
     let is_early = loaded.is_some_and(|table| table.state == TableState::Staged || cx.node.routes.is_switching(table.name.as_bytes()));
-    let role = catalog.role_of(table).filter(|_| !is_early);
-    let wanted = Wanted { stream: cx.stream_of(table), catalog_version: catalog.version, role, cut: None };
+    let is_staged_seed = is_early && loaded.is_some_and(Table::is_seeded);
+    let role =
+        if is_staged_seed { catalog.role_of(table).or(Some(StreamRole::Standby)) } else { catalog.role_of(table).filter(|_| !is_early) };
+    let wanted = Wanted { stream: cx.stream_of(table), catalog_version: catalog.version, role, cut: None, is_staged_seed };
     let is_met = |stream: &Stream| stream.state.is_some_and(|state| wanted.is_met_by(&state));
     let mut is_draining = false;
     if replica.applied.index >= replica.writes.stream.valid_from && !is_met(&replica.writes.stream) {
@@ -132,12 +147,17 @@ fn settle<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, mut wanted: 
     if is_archive_opening && wanted.role == Some(StreamRole::Standby) {
         return false;
     }
-    wanted.cut = cx.archive.first.as_ref().and_then(|first| first.shard(replica.shard)?.origin).map(|origin| origin.cut.hlc);
+    let restored = cx.archive.first.as_ref().and_then(|first| first.shard(replica.shard)?.origin).map(|origin| origin.cut.hlc);
+    let mut staged = cx.node.routes.catalog().loading().into_iter().flat_map(|table| &table.shards);
+    wanted.cut = restored.or_else(|| Some(staged.find(|of| of.shard == replica.shard)?.origin?.hlc));
     (replica.writes.stream.is_settled, replica.writes.stream.holds_steps) = (false, false);
-    let lead_ms = if is_loaded && wanted.role.is_some() { CLOCK_ERROR_MS } else { 0 };
+    let lead_ms = if is_loaded && wanted.role.is_some() && !wanted.is_staged_seed { CLOCK_ERROR_MS } else { 0 };
     match replica.run_maintenance(cx, &Maintenance::Stream { wanted, lead_ms }) {
         Some(Kept::Stream(state)) => {
             (replica.writes.stream.state, replica.writes.stream.valid_from) = (Some(*state), replica.writes.last_proposed());
+            if !planted(Mistake::PromotedBehindSource) {
+                replica.writes.raise_hlc(state.inherited_hlc());
+            }
             // A standby has passed over the keys that were due.
             replica.writes.expiry.rewind();
             // A clone has discarded these rows.
@@ -153,21 +173,22 @@ fn settle<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, mut wanted: 
     }
 }
 
-/// After the queue was evaluated: proposes a clock tick if a reader waits for one, or the shard has been silent for long.
+/// After the queue was evaluated: makes a clock tick. That is a promise if a reader waits for it, and an entry if the shard has been silent for long.
 pub(in crate::host::shard) fn tick_if_due<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>) {
-    let (stream, last) = (&replica.writes.stream, replica.applied.hlc.max(replica.writes.proposed_hlc));
+    let (closed, stream) = (promise::closed(replica), &replica.writes.stream);
+    let last = replica.applied.hlc.max(replica.writes.proposed_hlc);
     let is_silent_for = |millis: u64| last.millis() + millis <= cx.env.now_ms;
-    let is_due = (stream.settled().is_some() && (last < stream.wanted || is_silent_for(STREAM_HEARTBEAT_MS)))
+    let needs_entry = (stream.settled().is_some() && is_silent_for(STREAM_HEARTBEAT_MS))
         || (is_silent_for(COMMON_END_HEARTBEAT_MS) && needs_common_end(replica, cx));
-    let now_ms = cx.env.now.monotonic_ms;
-    if !is_due || now_ms < stream.ticked_ms + limits::TICK_MILLIS || !replica.may_step(cx) {
+    let (is_awaited, now_ms) = (stream.settled().is_some() && last.max(closed) < stream.wanted, cx.env.now.monotonic_ms);
+    if !(needs_entry || is_awaited) || now_ms < stream.ticked_ms + limits::TICK_MILLIS || !replica.may_step(cx) {
         return;
     }
     if !planted(Mistake::StreamAwaitsClocks) {
         // `wanted` alone must not move the HLC: a client can name any time.
         catch_up(replica, cx, stream.wanted.min(stream.reached));
     }
-    if replica.propose_stamp(cx).is_some() {
+    if (!needs_entry && promise::ask(replica, cx)) || replica.propose_stamp(cx).is_some() {
         (replica.writes.stream.ticked_ms, replica.writes.stream.wanted) = (now_ms, Hlc::ZERO);
     }
 }

@@ -92,6 +92,7 @@ async fn read(router: &Router, call: &Call, next_read: &mut Option<Box<ReadReque
         Err(refusal) => return Ok(refusal),
     };
     request.after.id = page.until;
-    *next_read = Some(request);
+    // The mirror of a demoted table must plan again, so that every shard of its standby stores the end.
+    *next_read = Some(request).filter(|_| !router.is_demoted());
     Ok(Reply::Bulk(page.encode()))
 }

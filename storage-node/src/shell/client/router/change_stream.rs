@@ -162,7 +162,7 @@ impl Router {
     async fn close_up_to(&self, slots: SlotRange, hlc: Hlc) -> Result<(), Failed> {
         const BEHIND: ErrorReply = ErrorReply::fixed("ERR the clock or the disk of a shard is behind; try again");
         let (mut reader, deadline) = (self.reader_at(slots, Audience::Consumer, StreamId::MAX), command_deadline());
-        while self.applied(slots).await?.into_iter().any(|(_, applied)| applied < hlc) {
+        while reader.cursor.closed() < hlc {
             if deadline::has_come(deadline) {
                 return Err(Failed::Stalled(BEHIND));
             }

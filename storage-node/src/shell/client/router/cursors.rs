@@ -220,6 +220,12 @@ impl Router {
         str::from_utf8(self.table_name()).is_ok_and(|name| self.routes().catalog().streams.contains_key(name))
     }
 
+    /// Whether the table is a standby, or is to become one.
+    pub fn is_demoted(&self) -> bool {
+        str::from_utf8(self.table_name())
+            .is_ok_and(|name| self.routes().catalog().streams.get(name) == Some(&strata_base::StreamRole::Standby))
+    }
+
     /// Whether it has one within the deadline of a command.
     pub async fn await_stream(&self) -> bool {
         self.await_route(command_deadline(), |_| self.has_stream().then_some(())).await.is_some()
