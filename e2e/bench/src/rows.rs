@@ -11,7 +11,7 @@ use crate::{Ground, Wish, measure::sample, servers::found_product};
 use archive::{attach, ingest, load, load_growth, restore, slabs, tiering, worst_day};
 use commands::{collections, consumers, families, keyrange, queue, rivals, strings, transactions, walks, wear};
 use node::{blobs, cold, crowd, loops, quota, scrub, slow_disk, slowest_turn, traces, write_path};
-use replication::{changes, moves, outrun, replicas, splits};
+use replication::{changes, moves, outrun, replicas, splits, standby};
 use strata_e2e::{
     failure::Failure,
     harness::{
@@ -85,13 +85,18 @@ pub async fn run(wish: Wish) -> Result<(), Failure> {
     }
     tiering::rows(&mut ground).await?;
     write_path::rows(&ground).await?;
-    changes::rows(&ground).await?;
+    of_streams(&ground).await?;
     if wish.names(crowd::NAME) {
         crowd::rows(&wish.crowd).await?;
     }
     of_large_shards(&ground).await?;
     of_disks_and_buckets(&mut ground).await?;
     Ok(())
+}
+
+async fn of_streams(ground: &Ground) -> Result<(), Failure> {
+    changes::rows(ground).await?;
+    standby::rows(ground).await
 }
 
 async fn of_large_shards(ground: &Ground) -> Result<(), Failure> {

@@ -5,3 +5,4 @@ pub mod moves;
 pub mod outrun;
 pub mod replicas;
 pub mod splits;
+pub mod standby;

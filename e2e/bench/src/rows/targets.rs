@@ -5,7 +5,7 @@ use super::{
     commands::{collections, consumers, families, keyrange, queue, rivals, transactions, wear},
     lab::{self, many_clusters, old_archive, plain_port, scale_out, skew},
     node::{crowd, quota, scrub, slow_disk, traces, write_path},
-    replication::{changes, outrun, splits},
+    replication::{changes, outrun, splits, standby},
 };
 
 /// Every row, with the lines that state its targets.
@@ -63,7 +63,10 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
     (changes::DELAY, &["at most 200 ms at p99"]),
     (changes::CPU, &["at most 1.15x the CPU time without a stream"]),
     (changes::STALLED, &[]),
+    (changes::IDLE, &["with 256 shards, at most 2x the log without consumers"]),
     (changes::REPLAY, &["at least 3x the write capacity"]),
+    (standby::LAG, &["with 64 shards, under 1 s at p99"]),
+    (standby::CATCH_UP, &["after ten minutes, at least twice the rate of the writes"]),
     ("get_cold_vs_rocksdb", &["at least 0.7x the rate of a plain RocksDB reader"]),
     ("write_amplification", &[]),
     (tiering::SPACE, &["at least 80% of tablet space saved, at most 1.5 bucket bytes per value byte"]),

@@ -26,6 +26,9 @@ use strata_e2e::{
 };
 
 mod consumer;
+mod idle;
+
+pub(crate) use idle::IDLE;
 
 pub(crate) const DELAY: &str = "changes_delay";
 pub(crate) const CPU: &str = "changes_cpu";
@@ -39,7 +42,8 @@ const PROBE_PAUSE: Duration = Duration::from_millis(1);
 const UNREAD_REPLIES: usize = 1_000;
 
 pub(crate) async fn rows(ground: &Ground) -> Result<(), Failure> {
-    if ![DELAY, CPU, REPLAY, STALLED].iter().any(|row| ground.wish.has(row)) {
+    let is_busy = [DELAY, CPU, REPLAY, STALLED].iter().any(|row| ground.wish.has(row));
+    if !is_busy && !ground.wish.names(IDLE) {
         return Ok(());
     }
     let (mut ports, wish) = (Ports::reserve(84)?, &ground.wish);
@@ -50,7 +54,10 @@ pub(crate) async fn rows(ground: &Ground) -> Result<(), Failure> {
     let mut cluster = ProcessCluster::start(83, Options { settings, ..Options::three_nodes(wish.shards) }).await?;
     cluster.bootstrap_archived().await?;
     cluster.spread_leaders().await?;
-    for depth in [1, 16] {
+    if wish.names(IDLE) {
+        idle::row(wish, &cluster, &store).await?;
+    }
+    for depth in [1, 16].into_iter().filter(|_| is_busy) {
         let load = Load { work: Work::Set, connections: 64, depth, value_bytes: wish.value_bytes };
         let mut bench = Bench { wish, cluster: &mut cluster, load };
         let capacity = bench.capacity().await?;
@@ -109,8 +116,7 @@ impl Bench<'_> {
     }
 
     async fn position(&self) -> Result<String, Failure> {
-        let info = Connection::open(self.port()).await?.call("XINFO STREAM __changes__").await?;
-        info.items().get(1).map(ToString::to_string).ok_or_else(|| Failure::broken(format!("XINFO STREAM gives {info}")))
+        position(&mut Connection::open(self.port()).await?).await
     }
 
     /// Writes the last event. After XINFO STREAM, no shard can give it an id below that of an earlier write.
@@ -240,6 +246,11 @@ impl Bench<'_> {
         tell_row(&name, "events a second from the bucket, and SETs a second without a stream", (rate, capacity), &settings);
         Ok(())
     }
+}
+
+async fn position(client: &mut Connection) -> Result<String, Failure> {
+    let info = client.call("XINFO STREAM __changes__").await?;
+    info.items().get(1).map(ToString::to_string).ok_or_else(|| Failure::broken(format!("XINFO STREAM gives {info}")))
 }
 
 /// Both sides of a row. The first changes with each round, since the data grows.
