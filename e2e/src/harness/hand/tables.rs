@@ -43,12 +43,12 @@ impl ProcessCluster {
         .await
     }
 
-    /// Stages the newest archived state of a source's default table as the seed of a standby, and waits until it may serve.
-    pub async fn stage_seed(&self, name: &str, source: &ProcessCluster) -> Result<TableId, Failure> {
+    /// Stages the newest archived state of a source's table as the seed of a standby, and waits until it may serve.
+    pub async fn stage_seed(&self, name: &str, source: &ProcessCluster, from: TableId) -> Result<TableId, Failure> {
         let path = Layout::new(source.archive().path.as_str()).map_err(Failure::of("name a path"))?;
         let plan = self.plan_restore_from(path, Target::Latest).await.map_err(Failure::of("read the bucket"))?;
         let Plan { parent, mut shards, .. } = plan.map_err(Failure::of("plan the seed"))?;
-        shards.retain(|shard| shard.table == TableId::DEFAULT);
+        shards.retain(|shard| shard.table == from);
         shards.sort_by_key(|shard| shard.slots);
         let id = TableId(self.catalog().await.last_table.0 + 1);
         let shard = |(nth, from): (u32, &ShardPlan)| TableShard {
@@ -58,7 +58,7 @@ impl ProcessCluster {
             origin: Some(origin_of(from)),
         };
         let mut reports = source.view().await.reports.into_values().flat_map(|report| report.shards);
-        let stream = reports.find_map(|replica| replica.stream.filter(|_| replica.table == TableId::DEFAULT));
+        let stream = reports.find_map(|replica| replica.stream.filter(|_| replica.table == from));
         let stream = stream.ok_or_else(|| Failure::broken("the source has no stream"))?.id;
         let source = ArchivePlace { store: parent.place.store, bucket: parent.place.bucket, path: parent.path.path().to_owned() };
         let seed = Some(Seed { stream: stream.clone(), supersedes: None });

@@ -5,6 +5,7 @@ use crate::{changes::position, payloads::payload};
 use strata_base::{
     SlotRange,
     StreamRole::{Primary, Standby},
+    TableId,
 };
 use strata_e2e::{
     failure::Failure,
@@ -64,7 +65,7 @@ fn a_seed_follows_its_source_and_outlives_its_bucket() -> Result<(), Failure> {
             let mut reader = client(&west).await?;
             reader.expect("SET stale 1", "OK").await?;
 
-            let seed = west.stage_seed("copy", east).await?;
+            let seed = west.stage_seed("copy", east, TableId::DEFAULT).await?;
             source.run(&["INCR a", "DEL b"]).await?;
             reader.expect("MGET stale a", "[1 nil]").await?;
             let before = position(&mut reader).await?;
