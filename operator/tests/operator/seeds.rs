@@ -17,8 +17,8 @@ use strata_base::{IncarnationId, TableId};
 use strata_crds::{ClusterPhase, MirrorSeed, Role, StreamStatus};
 use strata_kv::format::change_stream::stream_of;
 use strata_node_api::{
-    CheckpointReport, LOAD_SETTING, MirrorReport, ShardOrigin, SourceNeed, SourceStream, StreamReport, TablePosition, TableState,
-    stream_name,
+    CheckpointReport, Checkpointing, LOAD_SETTING, MirrorReport, ObjectProblem, ShardOrigin, SourceNeed, SourceStream, StreamReport,
+    TablePosition, TableState, stream_name,
 };
 use strata_operator::{bucket::Inquiry, decide::question, observation::Observation, tables::catalog};
 
@@ -37,6 +37,8 @@ struct Standby {
     /// What the shards of the serving table report, and those of a staged one.
     old: StreamReport,
     new: (StreamReport, Option<SourceNeed>),
+    /// Whether the checkpoints of new tables fail.
+    is_bucket_down: bool,
     questions: usize,
 }
 
@@ -51,7 +53,14 @@ impl Standby {
         let mirror = Some(MirrorReport { reason: reason.to_owned(), message: String::new(), source });
         let old = StreamReport { id: OWN.to_owned(), is_standby: true, follows, mirror, ..StreamReport::default() };
         let new = StreamReport { id: "b".repeat(16), follows: Some(stream(2)), mirror: None, ..old.clone() };
-        Standby { seen, bucket: source_bucket(is_loaded), old, new: (new, Some(SourceNeed::ColdValues)), questions: 0 }
+        Standby {
+            seen,
+            bucket: source_bucket(is_loaded),
+            old,
+            new: (new, Some(SourceNeed::ColdValues)),
+            is_bucket_down: false,
+            questions: 0,
+        }
     }
 
     fn spec(&mut self) -> &mut MirrorSeed {
@@ -66,6 +75,12 @@ impl Standby {
                 let (stream, need) = if held.table == TableId(1) { (self.old.clone(), None) } else { self.new.clone() };
                 (held.stream, held.needs_source, held.checkpoint) =
                     (Some(stream), need, Some(CheckpointReport { number: 0, at, covers_millis: 1, bytes: 0 }));
+                if self.is_bucket_down {
+                    let problem =
+                        ObjectProblem { class: "AccessDenied".to_owned(), message: "it refuses".to_owned(), millis: 1, attempts: 1 };
+                    (held.checkpoint, held.checkpointing) =
+                        (None, Some(Checkpointing { done_bytes: 0, total_bytes: 1, problem: Some(problem) }));
+                }
             }
             self.seen.answers.clear();
             while let Some(question) = question(&self.seen) {
@@ -183,6 +198,20 @@ fn a_copy_that_cannot_follow_is_dropped_and_tried_again_after_a_pause() {
     standby.seen.now += Duration::from_secs(300);
     standby.new.0.follows = Some(stream(2));
     assert_eq!(standby.settle(), "[Serving, Staged] Seeding");
+}
+
+#[test]
+fn a_seed_that_has_long_waited_for_a_bucket_gives_way_to_a_load() {
+    let mut standby = Standby::new("NeedsClone", None, true);
+    standby.seen.cluster.spec.tables.push(yaml("{name: prices, shards: 1}"));
+    standby.is_bucket_down = true;
+    assert_eq!(standby.settle(), "[Serving, Serving, Staged] Seeding");
+    standby.seen.now += Duration::from_secs(300);
+    assert_eq!(standby.settle(), "[Serving, Serving, Staged] Seeding");
+
+    standby.seen.loads.push(tables::request("monday", "prices"));
+    assert_eq!(standby.settle(), "[Serving, Serving] Seeding");
+    assert!(standby.status().message.contains("a KVLoad goes first"), "{:?}", standby.status());
 }
 
 #[test]

@@ -209,3 +209,23 @@ impl<'a> Worker<'a> {
         written
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strata_client::Error;
+
+    #[test]
+    fn the_others_pause_while_one_worker_cannot_follow_for_good() {
+        let nowhere = || Err(Error::Failed("it has no address".to_owned()));
+        let cluster = || Cluster::new(&nowhere, "Standby");
+        let (statuses, stopped) = (Statuses::new(cluster()), AtomicU32::new(0));
+        let [mut first, mut second] = [0, 1].map(|nth| Worker::new(nth, (&statuses, &stopped), cluster(), [(); _].map(|()| cluster())));
+        let asks_standby = |worker: &mut Worker<'_>| worker.step().is_err();
+
+        first.failed(condition("SourceUnavailable", "it restarts"));
+        assert_eq!((asks_standby(&mut first), asks_standby(&mut second)), (true, true));
+        first.failed(condition("Diverged", "it lacks a value"));
+        assert_eq!((asks_standby(&mut first), asks_standby(&mut second)), (true, false));
+    }
+}
