@@ -12,13 +12,15 @@ use std::{cell::RefCell, sync::Arc, time::Duration};
 use strata_e2e::{
     failure::Failure,
     harness::{
-        node_process::Settings,
+        node_process::{ArchiveSettings, Settings},
+        object_store::ObjectStore,
         process::{Options, ProcessCluster},
         redis_server::{Keeping, RedisServer},
         resp::Connection,
     },
     workload::client::Endpoints,
 };
+use strata_node::config;
 
 /// A side that speaks RESP.
 pub(crate) struct Side {
@@ -81,6 +83,20 @@ pub(crate) fn product_settings() -> Settings {
         loops: Vec::new(),
         ..Settings::default()
     }
+}
+
+/// The same with the product's defaults for an archive. Scenarios upload five times as often, and take no checkpoints.
+pub(crate) fn archived_product_settings(store: &ObjectStore, path: &str) -> Settings {
+    let defaults = config::Archive::default();
+    let archive = ArchiveSettings {
+        endpoint: store.endpoint(),
+        credentials: store.credentials(),
+        flush_interval_millis: defaults.flush_interval_millis,
+        local_log_bound_bytes: defaults.local_log_bound_bytes,
+        checkpoint_seconds: config::Checkpoint::default().interval_seconds,
+        ..ArchiveSettings::below(path)
+    };
+    Settings { archive: Some(archive), ..product_settings() }
 }
 
 /// A cluster as the product's are.

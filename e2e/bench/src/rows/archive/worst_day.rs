@@ -10,7 +10,7 @@ use crate::{
     Ground,
     generator::bulk::lacking_disk,
     parse_seconds,
-    servers::{connect, endpoints, product_settings},
+    servers::{archived_product_settings, connect, endpoints},
     tell,
 };
 use futures_util::future::try_join_all;
@@ -23,13 +23,11 @@ use strata_archive::restore::Target;
 use strata_e2e::{
     failure::Failure,
     harness::{
-        node_process::{ArchiveSettings, Settings},
         object_store::ObjectStore,
         process::{Options, ProcessCluster},
         wait,
     },
 };
-use strata_node::config;
 use writer::{Verb, Writer};
 
 pub(crate) const NAME: &str = "worst_day";
@@ -126,16 +124,7 @@ pub(crate) async fn measure(ground: &mut Ground) -> Result<(), Failure> {
 }
 
 async fn found(ground: &Ground, store: &ObjectStore) -> Result<ProcessCluster, Failure> {
-    let defaults = config::Archive::default();
-    let archive = ArchiveSettings {
-        endpoint: store.endpoint(),
-        credentials: store.credentials(),
-        flush_interval_millis: defaults.flush_interval_millis,
-        local_log_bound_bytes: defaults.local_log_bound_bytes,
-        checkpoint_seconds: config::Checkpoint::default().interval_seconds,
-        ..ArchiveSettings::below(PATH)
-    };
-    let settings = Settings { archive: Some(archive), ..product_settings() };
+    let settings = archived_product_settings(store, PATH);
     let cluster = ProcessCluster::start(78, Options { settings, ..Options::three_nodes(ground.wish.shards) }).await?;
     cluster.bootstrap_archived().await?;
     cluster.spread_leaders().await?;

@@ -7,7 +7,7 @@ use crate::{
         routes::{Routes, key_name},
     },
     measure::meter::Latencies,
-    servers::{Side, endpoints, product_settings},
+    servers::{Side, archived_product_settings, endpoints},
     tell,
 };
 use std::{
@@ -24,7 +24,7 @@ use strata_e2e::{
     harness::{
         child::Ward,
         link::Link,
-        node_process::{ArchiveSettings, Settings, built},
+        node_process::built,
         object_store::ObjectStore,
         ports::Ports,
         process::{Options, ProcessCluster},
@@ -48,6 +48,9 @@ const LENGTHS: (u32, u32) = (10, 200);
 
 /// A standby has caught up once its lag is below this.
 const CAUGHT_UP: Duration = Duration::from_secs(1);
+
+/// The time between two progress lines.
+const PROGRESS_PAUSE: Duration = Duration::from_secs(30);
 
 pub(crate) async fn rows(ground: &Ground) -> Result<(), Failure> {
     let wish = &ground.wish;
@@ -82,8 +85,7 @@ pub(crate) async fn rows(ground: &Ground) -> Result<(), Failure> {
 }
 
 async fn start(store: &ObjectStore, wish: &Wish, seed: u64, path: &str) -> Result<ProcessCluster, Failure> {
-    let archive = ArchiveSettings { endpoint: store.endpoint(), credentials: store.credentials(), ..ArchiveSettings::below(path) };
-    let settings = Settings { archive: Some(archive), ..product_settings() };
+    let settings = archived_product_settings(store, path);
     let cluster = ProcessCluster::start(seed, Options { settings, ..Options::three_nodes(wish.shards) }).await?;
     cluster.bootstrap_archived().await?;
     cluster.raise_level().await?;
@@ -115,6 +117,7 @@ impl Pair<'_> {
         if self.wish.names(CATCH_UP) {
             drop(mirror);
             let away = self.wish.length * LENGTHS.1;
+            tell(&format!("  the mirror is away for {away:.0?}"));
             wait::pause(away).await;
             mirror = self.mirror()?;
             let took = self.catch_up(&mut reader).await?;
@@ -150,8 +153,15 @@ impl Pair<'_> {
     }
 
     async fn catch_up(&self, reader: &mut Connection) -> Result<Duration, Failure> {
-        let begun = Instant::now();
-        while self.lag(reader).await? >= CAUGHT_UP {}
-        Ok(begun.elapsed())
+        let (begun, mut next_line) = (Instant::now(), PROGRESS_PAUSE);
+        loop {
+            let (lag, took) = (self.lag(reader).await?, begun.elapsed());
+            if lag < CAUGHT_UP {
+                return Ok(took);
+            } else if took >= next_line {
+                tell(&format!("  after {took:.0?}, the lag is {lag:.0?}"));
+                next_line += PROGRESS_PAUSE;
+            }
+        }
     }
 }

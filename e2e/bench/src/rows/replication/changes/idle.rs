@@ -11,7 +11,7 @@ use crate::{
     tell,
 };
 use futures_util::future::try_join_all;
-use std::time::Duration;
+use std::{fs, io, path::Path, time::Duration};
 use strata_archive::limits::STREAM_HEARTBEAT_MS;
 use strata_base::StreamRole::Primary;
 use strata_e2e::{
@@ -60,6 +60,12 @@ async fn sizes(cluster: &ProcessCluster, store: &ObjectStore) -> Result<[u64; 3]
     cluster.until_archived().await?;
     let view = cluster.view().await;
     let entries = cluster.shards().into_iter().filter_map(|shard| view.replicas(shard).map(|(_, replica)| replica.applied).max()).sum();
-    let reports = try_join_all(cluster.indexes().map(|node| cluster.report(node))).await.map_err(Failure::Broken)?;
-    Ok([entries, reports.iter().map(|report| report.disk.log_bytes).sum(), store.sizes(&cluster.archive().path)?.values().sum()])
+    let volumes: io::Result<u64> = cluster.indexes().map(|node| used_bytes(&cluster.disk(node).join("log"))).sum();
+    Ok([entries, volumes.map_err(Failure::of("read a log"))?, store.sizes(&cluster.archive().path)?.values().sum()])
+}
+
+/// Nodes report the log's size in whole files. Those are allocated ahead, and end with zeros.
+fn used_bytes(log: &Path) -> io::Result<u64> {
+    let used = |bytes: Vec<u8>| bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last as u64 + 1);
+    fs::read_dir(log)?.map(|file| fs::read(file?.path()).map(used)).sum()
 }
