@@ -52,7 +52,7 @@ pub enum Stop {
     )]
     Lost(StreamId),
     /// A standby cannot follow what comes next.
-    #[error("CHANGESLOST the source {0}: clone the standby again")]
+    #[error("CHANGESLOST the source {0}: seed or clone the standby again")]
     Unfollowable(&'static str),
     /// An entry or an answer does not decode.
     #[error("ERR cannot read the log for the change stream: {0}")]

@@ -116,7 +116,7 @@ pub fn planned(new: &Side<'_>, old: &Side<'_>) -> Result<Next> {
         (Role::Primary, Role::Standby) if source.follows != heir.id => wait("the old primary to follow the new one", source),
         (Role::Primary, Role::Standby) => Ok(Next::Done),
         (Role::Primary, Role::Primary) if heir.role == CurrentRole::Primary => {
-            Err(format!("both {new} and {old} have role Primary, and the first takes writes: choose one, and clone the other anew"))
+            Err(format!("both {new} and {old} have role Primary, and the first takes writes: choose one, and seed or clone the other anew"))
         }
         _ if !is_following || heir.follows.is_none() || heir.follows == heir.id => wait("the standby to follow", heir),
         _ if heir.follows != source.id => {

@@ -23,7 +23,7 @@ use strata_base::{
 
 fn diverged(what: &str, key: &[u8]) -> Failure {
     let key = shown(key, limits::SHOWN_BYTES_MAX);
-    ErrorReply::new(format!("MIRRORDIVERGED the standby lacks {what} of key {key:?}: clone it again")).into()
+    ErrorReply::new(format!("MIRRORDIVERGED the standby lacks {what} of key {key:?}: seed or clone it again")).into()
 }
 
 impl View<'_> {
