@@ -264,7 +264,7 @@ impl StreamStatus {
         };
         format!(
             "table {} may lack the writes that the old primary acknowledged after {since}; the old primary is not fenced: move its clients, \
-             and seed or clone it anew before it becomes a standby",
+             demote it, and seed or clone it anew",
             self.table
         )
     }

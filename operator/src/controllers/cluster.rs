@@ -211,7 +211,7 @@ async fn report(context: &Context, seen: &Seen, decision: &Decision) -> Result<(
         tracing::info!(cluster = decide::subject(&seen.observation), condition, status, reason, message, "condition changed");
         let is_bad = !decision.status.problems.is_empty()
             || WARNINGS.contains(&condition.as_str())
-            || (condition == decide::MIRRORING && status == "False");
+            || (condition == decide::MIRRORING && status == "False" && reason != StreamStatus::SEEDING);
         let kind = if is_bad { EventType::Warning } else { EventType::Normal };
         act::tell(context, seen, kind, reason.clone(), message.clone()).await?;
     }

@@ -35,13 +35,16 @@ pub(super) fn tell(seen: &Observation, status: &mut KVClusterStatus) {
     set_condition(seen, status);
 }
 
-/// Puts the progress of a seed in the place of the mirror's own words.
+/// Puts the progress of a seed in the place of the mirror's own words. Who must confirm one also needs to know the cause.
 pub(super) fn show_seed(seen: &Observation, status: &mut KVClusterStatus, table: &str, seed: SeedProgress) {
     let Some(stream) = status.mirror.iter_mut().flat_map(|mirror| &mut mirror.tables).find(|stream| stream.table == table) else { return };
     if seed.confirmation.is_none() {
-        StreamStatus::SEEDING.clone_into(&mut stream.reason);
+        (stream.reason, stream.message) = (StreamStatus::SEEDING.to_owned(), seed.message.clone());
+    } else {
+        let cause = stream.message.split_once(": ").map_or(&stream.message[..], |(cause, _remedy)| cause);
+        stream.message = format!("{cause}; {}", seed.message);
     }
-    (stream.message, stream.seed) = (seed.message.clone(), Some(seed));
+    stream.seed = Some(seed);
     set_condition(seen, status);
 }
 

@@ -95,7 +95,9 @@ fn say(seen: &Observation, pod: &str, replica: &ShardReport, problem: &ObjectPro
 /// Says what is wrong with the store of `spec.bootstrap.sourceStoreRef`.
 pub(super) fn tell_store(seen: &Observation, status: &mut KVClusterStatus) {
     if let Some((class, message)) = seen.source_store().and_then(|store| store.problem.as_ref()) {
-        let message = format!("spec.bootstrap.sourceStoreRef: {message}; remove the field if the cluster is independent of its source");
+        let message = format!(
+            "spec.bootstrap.sourceStoreRef: {message}; remove the field if the cluster is independent of its source, and takes no seed"
+        );
         status::problem(seen, status, *class, message, true);
     }
 }

@@ -145,7 +145,10 @@ impl Pass<'_> {
             let begun = if standby.awaits_person(self.seen, reason, source) { Ok(None) } else { self.begin_seed(&standby, reason, source) };
             match begun.unwrap_or_else(Some) {
                 Some(step) => self.tell_seed(name, &source.id, step),
-                None => self.show_seed(name, request_for(standby.confirmation(), source)),
+                None => {
+                    self.wait(format!("the seed of table {name} needs a confirmation"));
+                    self.show_seed(name, request_for(&standby, source));
+                }
             }
         }
     }
@@ -263,10 +266,12 @@ impl Pass<'_> {
     }
 }
 
-fn request_for(confirmation: String, source: &SourceStream) -> SeedProgress {
+fn request_for(standby: &Standby<'_>, source: &SourceStream) -> SeedProgress {
+    let (confirmation, mismatch) =
+        (standby.confirmation(), standby.spec.discard.as_ref().map_or("", |_| " (its present value does not match)"));
     let message = format!(
-        "it may hold data that its source lacks: save that, or force its promotion; to drop it and copy the source, set mirror.seed.discard \
-         to \"{confirmation}\""
+        "if mirror.address and mirror.user are right, the standby may hold data that its source lacks: save that, or force its promotion; to \
+         drop it and copy the source, set mirror.seed.discard to \"{confirmation}\"{mismatch}"
     );
     SeedProgress { source: source.id.clone(), confirmation: Some(confirmation), message, ..SeedProgress::default() }
 }
