@@ -181,9 +181,9 @@ demo-down: ## End what `make demo` left running, and leave nothing of it
 bench: ## Ratios to etcd and redis-server, in turn on one disk; `BENCH="--help"` lists rows and settings
 	@e2e/needs build go redis $(if $(filter $(LAB_ROWS),$(BENCH)),lab)
 	e2e/lab/lab build etcd
-	$(RELEASE) --bin strata-node --bin strata-load
+	$(RELEASE) --bin strata-node --bin strata-load --bin strata-follow
 	$(OPTIMISED) $(BINS) --bin strata-bench
-	@ulimit -n "$$(ulimit -Hn)"; STRATA_LOAD_BIN="$${STRATA_LOAD_BIN:-$(CARGO_TARGET_DIR)/release/strata-load}" STRATA_NODE_BIN="$${STRATA_NODE_BIN:-$(CARGO_TARGET_DIR)/release/strata-node}" exec "$(CARGO_TARGET_DIR)/debug/strata-bench" --etcd "$$(e2e/lab/lab bin)/etcd-3.6" $(BENCH)
+	@ulimit -n "$$(ulimit -Hn)"; STRATA_FOLLOW_BIN="$${STRATA_FOLLOW_BIN:-$(CARGO_TARGET_DIR)/release/strata-follow}" STRATA_LOAD_BIN="$${STRATA_LOAD_BIN:-$(CARGO_TARGET_DIR)/release/strata-load}" STRATA_NODE_BIN="$${STRATA_NODE_BIN:-$(CARGO_TARGET_DIR)/release/strata-node}" exec "$(CARGO_TARGET_DIR)/debug/strata-bench" --etcd "$$(e2e/lab/lab bin)/etcd-3.6" $(BENCH)
 
 bench-size: ## 100 million rows under a memory limit, beside Kvrocks; takes hours and needs root; `BENCH="--help"` lists rows and sizes
 	@e2e/needs build go redis
