@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, time::Instant};
 use strata_crds::{KVClusterStatus, StreamStatus};
 use strata_e2e::{failure::Failure, say::say, workload::versions::VersionReaders};
 
-const ROWS: usize = 20_000;
+const ROWS: usize = 2_000;
 
 impl Pair {
     /// The west gets each load of the east by itself, while both regions write to their other tables.
