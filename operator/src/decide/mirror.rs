@@ -41,7 +41,7 @@ pub(super) fn show_seed(seen: &Observation, status: &mut KVClusterStatus, table:
     if seed.confirmation.is_none() {
         (stream.reason, stream.message) = (StreamStatus::SEEDING.to_owned(), seed.message.clone());
     } else {
-        let cause = stream.message.split_once(": ").map_or(&stream.message[..], |(cause, _remedy)| cause);
+        let cause = stream.message.rsplit_once(": ").map_or(&stream.message[..], |(cause, _remedy)| cause);
         stream.message = format!("{cause}; {}", seed.message);
     }
     stream.seed = Some(seed);

@@ -50,7 +50,7 @@ impl Standby {
         (seen.cluster.spec.feature_level, seen.cluster.spec.tables) = (Some(13), vec![yaml(table)]);
         (0..4).for_each(|_| tables::pass(&mut seen));
         let source = Some(SourceStream { id: stream(2), since_ms: ARCHIVED_MS });
-        let mirror = Some(MirrorReport { reason: reason.to_owned(), message: "the cause: a remedy".to_owned(), source });
+        let mirror = Some(MirrorReport { reason: reason.to_owned(), message: "it says: cause: remedy".to_owned(), source });
         let old = StreamReport { id: OWN.to_owned(), is_standby: true, follows, mirror, ..StreamReport::default() };
         let new = StreamReport { id: "b".repeat(16), follows: Some(stream(2)), mirror: None, ..old.clone() };
         Standby {
@@ -136,7 +136,7 @@ fn only_an_empty_table_and_the_copy_of_a_loaded_one_go_without_a_confirmation() 
             standby.spec().discard = Some("c".repeat(16));
             assert_eq!(standby.settle(), format!("[Serving] {reason}"));
             let message = &standby.status().message;
-            assert!(message.starts_with("the cause; if mirror.address") && message.ends_with("does not match)"), "{message}");
+            assert!(message.starts_with("it says: cause; if mirror.address") && message.ends_with("does not match)"), "{message}");
             assert!(standby.questions <= 1, "the other region's bucket is read {} times", standby.questions);
             standby.confirm();
         }
