@@ -110,4 +110,10 @@ pub(crate) const REPLACED_BOUND: u64 = 55 * SECOND;
 pub(crate) const WRITERS_PERIOD: u64 = 8 * SECOND;
 
 /// The length of that rest.
-pub(crate) const WRITERS_REST: u64 = 1_200 * MILLI;
+pub(crate) const WRITERS_REST: u64 = 1_600 * MILLI;
+
+/// The readers begin their own rest so long before the writers' ends. A reader would tell a new leader how far time has come, and hide a broken promise.
+pub(crate) const READERS_REST_LEAD: u64 = 400 * MILLI;
+
+/// The length of the readers' rest: an election, and the first writes after it.
+pub(crate) const READERS_REST: u64 = 1_600 * MILLI;

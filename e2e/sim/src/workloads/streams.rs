@@ -71,14 +71,16 @@ impl Streams {
             return cx.queue.after(50 * MILLI, Action::Streams);
         }
         cx.queue.after(5 * MILLI, Action::Streams);
+        let may_read = self.phase != Phase::Working || !reader::is_resting(cx);
         let mut stepped = self
             .consumers
             .iter_mut()
+            .filter(|_| may_read)
             .enumerate()
             .try_for_each(|(nth, consumer)| consumer.step(cx, cluster, committed, &mut self.router, self.phase, nth == 0));
         if cx.options.has_pair() {
             stepped = stepped
-                .and_then(|()| self.mirrors.step(cx, cluster, committed, &mut self.router, self.phase))
+                .and_then(|()| if may_read { self.mirrors.step(cx, cluster, committed, &mut self.router, self.phase) } else { Ok(()) })
                 .and_then(|()| self.writers.step(cx, cluster, &mut self.router, &self.pair, self.phase))
                 .and_then(|()| self.retrier.step(cx, cluster, &mut self.router, self.phase));
         }

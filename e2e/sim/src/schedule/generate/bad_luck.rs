@@ -2,7 +2,7 @@
 
 use super::scenes::{at, quiet};
 use crate::{
-    limits::{WRITERS_PERIOD, WRITERS_REST},
+    limits::{READERS_REST_LEAD, WRITERS_PERIOD, WRITERS_REST},
     planted::Planted,
     schedule::{
         fault::{Amnesia, Disaster, Fault, Loss, Mishap, TimedFault, Victim},
@@ -117,22 +117,31 @@ pub(super) fn set_clocks_back(options: &mut Options, faults: &mut Vec<TimedFault
     faults.push(at(at_micros, Fault::CrashAll { micros: vec![SECOND; options.nodes] }));
 }
 
-/// In each rest of the writers a node is cut off. Then all nodes restart with clocks that are behind, and that one first. Only the promises keep
-/// the next leaders from writing at a time that readers have passed.
-pub(super) fn draw_slower_successors(options: &mut Options, faults: &mut Vec<TimedFault>, rng: &mut Rng) {
+/// In each rest of the writers a node is cut off, and nodes restart with clocks that are behind: a running node would follow its clock only slowly.
+/// Only the promises keep the next leaders from writing at a time that readers have passed.
+pub(super) fn draw_slower_successors(options: &mut Options, faults: &mut Vec<TimedFault>, planted: Option<Planted>, rng: &mut Rng) {
+    /// Long enough for an election, and for the first writes after it.
+    const TROUBLE: u64 = 3 * SECOND;
     (options.skew_stays, options.time_is_sound, options.loses_quorum) = (true, false, false);
-    // A clock that is set right would carry the successors past those times.
-    faults.retain(|timed| !matches!(timed.fault, Fault::SkewClock { .. } | Fault::SetClocks { .. } | Fault::MendClocks));
-    for at_micros in (WRITERS_PERIOD..options.trouble_micros.saturating_sub(3 * SECOND)).step_by(WRITERS_PERIOD as usize) {
-        let cut_off = rng.usize(..options.nodes);
-        let micros = (0..options.nodes).map(|node| if node == cut_off { MILLI } else { rng.u64(MILLI..SECOND) }).collect();
-        faults.push(at(at_micros - rng.u64(WRITERS_REST / 2..WRITERS_REST), Fault::Isolate { whom: Victim::Node(cut_off) }));
-        let restart = [
-            Fault::SetClocks { millis: vec![-5_000 * (at_micros / WRITERS_PERIOD).cast_signed(); options.nodes] },
-            Fault::CrashAll { micros },
-            Fault::MendCuts,
-        ];
-        faults.extend(restart.map(|fault| at(at_micros, fault)));
+    // Other changes of the clocks would carry the successors past those times.
+    let sets_clocks = |fault: &Fault| matches!(fault, Fault::SkewClock { .. } | Fault::SetClocks { .. } | Fault::MendClocks);
+    faults.retain(|timed| planted.is_none() && !sets_clocks(&timed.fault));
+    let (nodes, ends) = (options.nodes, (WRITERS_PERIOD..options.trouble_micros.saturating_sub(TROUBLE)).step_by(WRITERS_PERIOD as usize));
+    for (round, end_micros) in (1..).zip(ends) {
+        let (cut_off, cut_micros) = (rng.usize(..nodes), end_micros - WRITERS_REST + rng.u64(100 * MILLI..300 * MILLI));
+        let restart_micros = end_micros - READERS_REST_LEAD;
+        faults.push(at(cut_micros, Fault::Isolate { whom: Victim::Node(cut_off) }));
+        faults.push(at(restart_micros, Fault::SetClocks { millis: vec![-5_000 * round; nodes] }));
+        if planted.map_or(rng.bool(), |planted| planted == Planted::Rule(Mistake::PromiseUnkept)) {
+            // Its leaders go on promising to nobody, and have no say in the election.
+            let crash = |node| at(cut_micros, Fault::Crash { node, micros: restart_micros + MILLI - cut_micros });
+            faults.extend((0..nodes).filter(|node| *node != cut_off).map(crash));
+            faults.push(at(restart_micros + TROUBLE, Fault::MendCuts));
+        } else {
+            // Its followers have missed promises, and are the first to stand for election.
+            let micros = (0..nodes).map(|node| if node == cut_off { MILLI } else { rng.u64(MILLI..500 * MILLI) }).collect();
+            faults.extend([Fault::CrashAll { micros }, Fault::MendCuts].map(|fault| at(restart_micros, fault)));
+        }
     }
     faults.sort_by_key(|timed| timed.at_micros);
 }

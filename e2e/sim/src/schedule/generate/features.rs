@@ -147,7 +147,7 @@ pub(crate) fn draw_streams(run: &mut Run, rng: &mut Rng) {
         super::bad_luck::set_clocks_back(options, &mut run.faults, 5 * SECOND);
     }
     if run.planted.map_or(pair.is_some() && rng.u8(..SLOWER_SUCCESSORS_SHARE) == 0, Planted::needs_slower_successor) {
-        super::bad_luck::draw_slower_successors(options, &mut run.faults, rng);
+        super::bad_luck::draw_slower_successors(options, &mut run.faults, run.planted, rng);
     }
     // The admin restores only the default table.
     run.losses.truncate(usize::from(pair.is_none()));

@@ -4,12 +4,13 @@ use super::{
     phase::Phase,
     reader::{Reader, Round},
     router::{self, Router},
+    writer,
 };
 use crate::{
     checkers::{committed::CommittedLog, contents::PAIR},
     models::cluster::Cluster,
     runtime::Context,
-    time::SECOND,
+    time::{EPOCH_MILLIS, MILLI, SECOND},
     violation::Violation,
 };
 use strata_base::{Hlc, SLOT_COUNT, SlotRange, TableId};
@@ -52,7 +53,9 @@ impl Consumer {
         let mut reader = self.reader.take().unwrap_or_else(|| draw_reader(cx, cluster, committed, is_first));
         let (table, slots) = (reader.table, reader.cursor.slots());
         let resume = |after, node| Reader::new(table, slots, Audience::Consumer, after, node);
-        match reader.advance(cx, cluster, committed, router, Hlc::ZERO)? {
+        // While the writers rest, it wants to know that nothing has happened until now.
+        let goal = if writer::is_resting(cx) { Hlc::from_millis(EPOCH_MILLIS + cx.now() / MILLI) } else { Hlc::ZERO };
+        match reader.advance(cx, cluster, committed, router, goal)? {
             Round::UnderWay => return Ok(reader),
             Round::Lost(earliest) => return Ok(resume(earliest, router::any_node(cx, cluster))),
             Round::Merged => {}

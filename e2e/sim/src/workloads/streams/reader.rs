@@ -3,6 +3,7 @@
 use super::router::{self, Router, Sent};
 use crate::{
     checkers::committed::CommittedLog,
+    limits::{READERS_REST, READERS_REST_LEAD, WRITERS_PERIOD},
     models::{
         bucket::{layout, newest_document, place},
         cluster::Cluster,
@@ -27,7 +28,7 @@ use strata_kv::{
     Reply, StreamId,
     format::change_stream::{Change, end_of, hlc_before},
 };
-use strata_node::change_stream::{Answer, Archived, Audience, Cursor, Stop, limits};
+use strata_node::change_stream::{Answer, Archived, Audience, Cursor, Log, Stop, limits};
 
 /// A cursor on a node.
 pub(crate) struct Reader {
@@ -44,7 +45,7 @@ pub(crate) struct Reader {
 enum Stage {
     /// The next round begins at this time.
     Resting(u64),
-    Leaders(Vec<ShardId>, Vec<Sent>),
+    Leaders(Vec<(ShardId, SlotRange)>, Vec<Sent>),
     /// With the requests that the bucket has yet to answer.
     Bucket(Vec<Archived>, Vec<Call>),
 }
@@ -76,11 +77,11 @@ impl Reader {
         &mut self,
         cx: &mut Context,
         cluster: &Cluster,
-        committed: &CommittedLog,
+        committed: &mut CommittedLog,
         router: &mut Router,
         goal: Hlc,
     ) -> Result<Round, Violation> {
-        match self.step_round(cx, cluster, router, goal) {
+        match self.step_round(cx, cluster, committed, router, goal) {
             Ok(None) => Ok(Round::UnderWay),
             Ok(Some(pause_ms)) => {
                 self.cursor.merge();
@@ -96,7 +97,14 @@ impl Reader {
     }
 
     /// At the end of a round, returns the longest pause before the next one, in milliseconds.
-    fn step_round(&mut self, cx: &mut Context, cluster: &Cluster, router: &mut Router, goal: Hlc) -> Result<Option<u64>, Stop> {
+    fn step_round(
+        &mut self,
+        cx: &mut Context,
+        cluster: &Cluster,
+        committed: &mut CommittedLog,
+        router: &mut Router,
+        goal: Hlc,
+    ) -> Result<Option<u64>, Stop> {
         match &mut self.stage {
             Stage::Resting(until) if cx.now() < *until => Ok(None),
             Stage::Resting(_) => {
@@ -106,16 +114,21 @@ impl Reader {
                 };
                 let route = |shard| routes.iter().find(|route| route.shard == shard).expect("a cursor asks the shards that it is given");
                 let asks = self.cursor.asks(&Vec::from_iter(&routes), goal);
-                let (shards, calls) = asks.into_iter().map(|ask| (ask.shard, router.send(cx, cluster, route(ask.shard), ask.call))).unzip();
+                let asks = asks.into_iter().map(|ask| (route(ask.shard), ask.call));
+                let (shards, calls) = asks.map(|(route, call)| ((route.shard, route.slots), router.send(cx, cluster, route, call))).unzip();
                 self.stage = Stage::Leaders(shards, calls);
                 Ok(None)
             }
             Stage::Leaders(shards, calls) => {
                 let Some(replies) = router.take_replies(cx, calls) else { return Ok(None) };
                 let mut archived = Vec::new();
-                for (shard, reply) in shards.iter().zip(replies) {
+                for ((shard, slots), reply) in shards.iter().zip(replies) {
                     let Some(reply) = reply.filter(|reply| !matches!(reply, Reply::Error(_))) else { continue };
                     let answer = Answer::from_reply(reply).ok_or_else(|| Stop::Unreadable("an answer does not decode".to_owned()))?;
+                    // A leader's word binds its successors, even if another shard keeps this reader from passing it.
+                    if let Log::Entries { applied: Some(closed), .. } = answer.log {
+                        committed.stream_mut(self.table).pass(*slots, end_of(closed));
+                    }
                     archived.extend(self.cursor.on_answer(*shard, answer)?);
                 }
                 let Some(&Archived { incarnation, .. }) = archived.first() else {
@@ -201,6 +214,10 @@ impl Reader {
             !is_archived && is_passed && !anchored.contains(&entry.shard)
         })
     }
+}
+
+pub(super) fn is_resting(cx: &Context) -> bool {
+    !cx.options.time_is_sound && (cx.now() + READERS_REST_LEAD) % WRITERS_PERIOD < READERS_REST
 }
 
 /// The bucket answers some requests, in any order. Uploads and retention go on between two calls of this.
