@@ -35,9 +35,13 @@ pub enum Next {
 
 impl<'a> Side<'a> {
     pub fn of(cluster: &'a KVCluster, table: &str) -> Result<Side<'a>> {
-        let has_stream = cluster.status.as_ref().is_some_and(|status| status.stream(table).is_some());
-        let spec = cluster.spec.streams().find(|stream| stream.table == table && (stream.changes == Some(true) || has_stream));
-        let spec = spec.ok_or_else(|| format!("KVCluster {} has no table {table} with changes: check --table", name(cluster)))?;
+        let has_stream = |table: &str| cluster.status.as_ref().is_some_and(|status| status.stream(table).is_some());
+        let with_changes = || cluster.spec.streams().filter(|stream| stream.changes == Some(true) || has_stream(stream.table));
+        let spec = with_changes().find(|stream| stream.table == table).ok_or_else(|| {
+            let others = with_changes().map(|stream| stream.table).collect::<Vec<_>>().join(", ");
+            let remedy = if others.is_empty() { "none of its tables has them".to_owned() } else { format!("give --table one of {others}") };
+            format!("KVCluster {} has no table {table} with changes: {remedy}", name(cluster))
+        })?;
         Ok(Side { cluster, spec })
     }
 
@@ -212,6 +216,12 @@ mod tests {
         check(&new, &old, "both operators");
         old.spec.tables[1].mirror = None;
         check(&new, &old, "has no mirror");
+    }
+
+    #[test]
+    fn a_table_without_changes_is_refused_with_those_that_have_them() {
+        let refusal = Side::of(&cluster("west", STANDBY), "default").err().expect("it has no changes").to_string();
+        assert_eq!(refusal, "KVCluster west has no table default with changes: give --table one of carts");
     }
 
     #[test]
