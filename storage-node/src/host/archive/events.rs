@@ -111,7 +111,10 @@ impl Archiver {
     fn on_message<T>(&mut self, cx: &mut ArchiveContext<'_, T>, store: StoreId, message: PeerMessage) {
         let Some(message) = message.in_archive(self.state.memory.epoch) else { return };
         match message {
-            PeerMessage::ArchiveEnds { ends } => self.note_ends(ends.into_iter().collect()),
+            PeerMessage::ArchiveEnds { ends } => {
+                self.note_ends(ends.into_iter().collect());
+                self.await_objections(&cx.view());
+            }
             PeerMessage::VolumesBehind { archived_until_ms } => self.volumes_are_behind(cx, archived_until_ms),
             PeerMessage::Fenced(fence) => self.open().into_iter().for_each(|open| open.told_fence = Some(fence)),
             PeerMessage::CheckpointDue { shard, number } => self.note_checkpoint_due(shard, number),

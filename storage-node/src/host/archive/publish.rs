@@ -63,7 +63,10 @@ impl Archiver {
             return self.tick_operation(cx);
         }
         let (first, now_ms) = (cx.shards.first_shard_led(), cx.env.now.monotonic_ms);
-        let (is_behind, lacks_leader) = (self.state.is_behind(), first.is_some() && self.lacks_remote_leader(&cx.view()));
+        if first.is_some() && self.open.as_ref().is_some_and(|open| open.publication.has_read_ends()) {
+            self.await_objections(&cx.view());
+        }
+        let is_behind = self.state.is_behind();
         let Some(open) = self.open().filter(|_| !is_behind) else { return };
         let Some(first) = first else {
             if open.publication.state != ClaimState::Elsewhere {
@@ -72,9 +75,6 @@ impl Archiver {
             }
             return;
         };
-        if lacks_leader {
-            open.publication.leaderless_ms = now_ms;
-        }
         let attempt = open.publication.claim_attempt;
         match open.publication.state {
             ClaimState::Elsewhere => {
@@ -225,15 +225,13 @@ impl Archiver {
 
     /// Whether the audited document may go ahead: it replaces no other copy of the volumes, or the volumes have what that archived.
     fn may_replace<T>(&self, cx: &ArchiveContext<'_, T>) -> bool {
-        let Some(Publication { audited: Some(audited), leaderless_ms, .. }) = self.open.as_ref().map(|open| &open.publication) else {
-            return false;
-        };
+        let Some(audited) = self.open.as_ref().and_then(|open| open.publication.audited.as_ref()) else { return false };
         let now_ms = cx.env.now.monotonic_ms;
         // A peer that was left out while it was not heard goes on uploading, so the archive would never stand still.
         let is_peer = |life: LifeId| self.lives.iter().any(|(store, known)| *known == life && cx.node.is_heard(*store));
         !audited.finding.replaces_all
             || audited.finding.seals.iter().any(|seal| is_peer(seal.life))
-            || self.seems_current(&cx.view(), now_ms - audited.ends_ms, now_ms - *leaderless_ms)
+            || self.seems_current(&cx.view(), now_ms - audited.ends_ms)
     }
 
     /// Begins an audit of the agreed document, or goes on with the operation under way.

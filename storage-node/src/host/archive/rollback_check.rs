@@ -41,6 +41,9 @@ const COMPARISON_MILLIS_MAX: u64 = BEAT_PERIOD_MS * 3 / 2;
 /// How long it waits for an objection from a shard without a local replica, in milliseconds: a round of its quorum, and gossip both ways.
 const REMOTE_COMPARISON_MILLIS: u64 = 5_000;
 
+/// At most this much of a pause between two tellings of the ends counts towards that wait, in milliseconds: about a period of gossip.
+const TELLING_MILLIS_MAX: u64 = 250;
+
 /// Where the archive ends, as far as this node was told.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ends {
@@ -48,21 +51,38 @@ pub(crate) struct Ends {
     pub(super) version: u64,
     /// The last archived entry that was found of each shard.
     pub(super) entries: BTreeMap<ShardId, Cut>,
+    /// For how long the leaders of shards without a local replica could object to these entries, in milliseconds.
+    unopposed_ms: u64,
+    /// When they were last told, in monotonic milliseconds.
+    told_ms: Option<u64>,
 }
 
 impl Archiver {
-    /// Whether the volumes seem to continue the archive, which has stood still for `still_ms`. Shards without a local replica have had leaders for
-    /// `led_ms`. Each leader checks its own shard before it uploads. This only keeps an outdated copy from stopping the cluster that runs.
-    pub(super) fn seems_current<T>(&self, cx: &ArchiveView<'_, T>, still_ms: u64, led_ms: u64) -> bool {
+    /// Whether the volumes seem to continue the archive, which has stood still for `still_ms`. Each leader checks its own shard before it
+    /// uploads. This only keeps an outdated copy from stopping the cluster that runs.
+    pub(super) fn seems_current<T>(&self, cx: &ArchiveView<'_, T>, still_ms: u64) -> bool {
+        let unopposed_ms = self.open.as_ref().and_then(|open| open.ends.as_ref()).map_or(0, |ends| ends.unopposed_ms);
         let is_current = |(shard, end): (ShardId, Cut)| match cx.shards.status(shard) {
             Some(replica) => self.holds(cx, replica, end) == Some(true),
-            None => still_ms.min(led_ms) >= REMOTE_COMPARISON_MILLIS || cx.node.is_dropped(shard),
+            None => unopposed_ms >= REMOTE_COMPARISON_MILLIS || cx.node.is_dropped(shard),
         };
         still_ms >= COMPARISON_MILLIS_MAX || self.known_ends().all(is_current)
     }
 
+    /// The ends are being told to all nodes, by this one or another. Every node counts that time, so that the wait for objections ends even
+    /// where leaders change more often than it takes.
+    pub(super) fn await_objections<T>(&mut self, cx: &ArchiveView<'_, T>) {
+        let (now_ms, can_object) = (cx.env.now.monotonic_ms, !self.lacks_remote_leader(cx));
+        if let Some(ends) = self.open().and_then(|open| open.ends.as_mut())
+            && let Some(told_ms) = ends.told_ms.replace(now_ms)
+            && can_object
+        {
+            ends.unopposed_ms += now_ms.saturating_sub(told_ms).min(TELLING_MILLIS_MAX);
+        }
+    }
+
     /// Whether a shard that only other nodes can compare has no leader to do so.
-    pub(super) fn lacks_remote_leader<T>(&self, cx: &ArchiveView<'_, T>) -> bool {
+    fn lacks_remote_leader<T>(&self, cx: &ArchiveView<'_, T>) -> bool {
         let is_led = |shard| cx.node.routes.by_shard(shard).and_then(|route| route.leader).is_some_and(|store| cx.node.is_heard(store));
         self.known_ends().any(|(shard, _)| cx.shards.status(shard).is_none() && !cx.node.is_dropped(shard) && !is_led(shard))
     }
@@ -100,7 +120,7 @@ impl Archiver {
         let Some(open) = self.open() else { return };
         let version = open.ends.as_ref().map_or(0, |known| known.version);
         if open.ends.as_ref().is_none_or(|known| known.entries != entries) {
-            open.ends = Some(Ends { version: version + 1, entries });
+            open.ends = Some(Ends { version: version + 1, entries, ..Ends::default() });
         }
     }
 

@@ -30,8 +30,6 @@ pub(crate) struct Publication {
     pub(super) is_named: bool,
     /// The last audit that passed.
     pub(super) audited: Option<Audited>,
-    /// When a shard that only other nodes can compare with the archive was last seen without a leader.
-    pub(super) leaderless_ms: u64,
     /// The last audit found a foreign document. A later leader may have written it, so it counts only once a quorum has confirmed this one.
     pub(super) doubt: Option<Doubt>,
     /// That document, if it has admitted nobody, and since when audits have found it.

@@ -7,6 +7,7 @@ use crate::{
         Effect, Event, Host, HostEvent, TierSettings,
         testing::{add_known_bucket, host_with_voters},
     },
+    routes::Route,
 };
 use strata_archive::{
     Call, Cut, Entry, Place,
@@ -19,7 +20,7 @@ use strata_archive::{
     store::{ErrorClass, MemoryObjects, ObjectError, Request, SimulatedObjects},
     write::log::WhenFull,
 };
-use strata_base::{Hlc, IncarnationId, StoreId};
+use strata_base::{Epoch, Hlc, IncarnationId, SlotRange, StoreId, TableId};
 use strata_engine::{identity::Membership, log::sync_history::SyncHistory};
 use strata_node_api::ArchiveClaim;
 
@@ -244,6 +245,33 @@ fn a_copy_with_an_uncompared_shard_waits_while_the_original_runs_and_then_record
     node.assert_archives();
     let end = Cut { fork_epoch: 0, index: 1, term: 1, hlc: Hlc::from_millis(START_MS) };
     assert_eq!(node.document(2).expect("it is there").sealed_ends(), [(REMOTE, end)]);
+}
+
+#[test]
+fn the_wait_for_objections_ends_although_the_first_shard_changes_its_leader_more_often() {
+    let (mut node, other) = (Node::new(1), StoreId(99));
+    node.upload_as_earlier(0);
+    let route = Route {
+        shard: REMOTE,
+        table: TableId(9),
+        slots: SlotRange::ALL,
+        epoch: Epoch(1),
+        term: 1,
+        leader: Some(other),
+        stores: vec![other],
+    };
+    assert!(node.host.state_mut().routes.learn(&route));
+    let mut lead_for_three_seconds = || {
+        node.host.archiver_mut().0.open().expect("it was opened").publication.begin_anew();
+        for _ in 0..3 {
+            let state = node.host.state_mut();
+            state.heard.insert(other, state.tick);
+            node.run(1);
+        }
+        node.document(1).is_some()
+    };
+    let is_published = [(); 5].map(|()| lead_for_three_seconds());
+    assert!(matches!(is_published, [false, .., true]), "{is_published:?}");
 }
 
 #[test]
