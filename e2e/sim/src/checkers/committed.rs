@@ -11,15 +11,20 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Bound,
 };
+use strata_archive::limits::CLOCK_ERROR_MS;
 use strata_base::{Hlc, ShardId, SlotRange, StoreId, TableId};
 use strata_engine::{log::LogStore, tablet::TabletFamily};
 use strata_kv::{
     Effect, Family, StreamId,
-    format::change_stream::{Change, Role, State, changes_of},
+    format::{
+        change_stream::{Change, Role, State, changes_of},
+        record::split_due_key,
+    },
 };
 use strata_node::{
     agreement::LogEntry,
     bridge::commands_of,
+    change_stream::limits::JUMP_MARGIN,
     descriptor::{APPLIED_KEY, Applied},
     host,
 };
@@ -46,6 +51,8 @@ pub(crate) struct Stream {
     doubtful: BTreeSet<StreamId>,
     /// The highest watermark of the readers of each range.
     passed: BTreeMap<SlotRange, StreamId>,
+    /// The expire times that were written in each range, in milliseconds since the Unix epoch.
+    expire_times: BTreeSet<(u64, SlotRange)>,
 }
 
 #[derive(Default)]
@@ -153,6 +160,16 @@ impl CommittedLog {
         self.shards_of(table, SlotRange::ALL).map(|shard| shard.hlc).max().unwrap_or_default()
     }
 
+    /// Whether readers of some slots must wait for an HLC that lies ahead of the true time: a shard would shorten a TTL by jumping there.
+    pub(crate) fn must_wait_for(&self, table: TableId, slots: SlotRange, hlc: Hlc, now_ms: u64) -> bool {
+        let goal_ms = self.newest(table).millis();
+        let on_the_way = now_ms..=goal_ms + JUMP_MARGIN * goal_ms.saturating_sub(now_ms);
+        let expires_on_the_way = |shard: &Shard| {
+            self.stream(table).expire_times.iter().any(|(due_ms, of)| on_the_way.contains(due_ms) && of.overlap(shard.slots).is_some())
+        };
+        hlc.millis() > now_ms + CLOCK_ERROR_MS && self.shards_of(table, slots).filter(|shard| shard.hlc < hlc).any(expires_on_the_way)
+    }
+
     /// The entries of a shard behind an index may be lost with these stores.
     pub(crate) fn forget_after(&mut self, id: ShardId, index: u64, lost: &[StoreId]) {
         let Some(shard) = self.shards.get_mut(&id) else { return };
@@ -208,8 +225,12 @@ impl CommittedLog {
     fn commit_command(&mut self, shard: &mut Shard, place: Place, effects: &[Effect]) -> Result<(), Violation> {
         let (before, changes) = (shard.state, changes_of(effects.to_vec()));
         for effect in effects {
-            if let Effect::Put { family: Family::Meta, key, value } = effect {
-                shard.state = State::written_by(key, value).unwrap_or(shard.state);
+            match effect {
+                Effect::Put { family: Family::Meta, key, value } => shard.state = State::written_by(key, value).unwrap_or(shard.state),
+                Effect::Put { family: Family::Due, key, .. } => {
+                    self.stream_mut(shard.table).expire_times.extend(split_due_key(key).map(|(due_ms, _)| (due_ms, shard.slots)));
+                }
+                _ => {}
             }
         }
         if PAIR.contains(&shard.table) && shard.state.role == Role::Primary {

@@ -104,7 +104,7 @@ impl Streams {
 
     /// Whether every consumer has reached the end, and the mirrored tables are equal.
     pub(crate) fn is_drained(&self, cx: &Context, cluster: &Cluster, committed: &CommittedLog) -> Result<(), String> {
-        self.consumers.iter().try_for_each(|consumer| consumer.is_done(committed))?;
+        self.consumers.iter().try_for_each(|consumer| consumer.is_done(cx, committed))?;
         pair::is_equal(cx, cluster, committed, &self.mirrors)
     }
 }

@@ -14,7 +14,10 @@ use crate::{
     violation::Violation,
 };
 use strata_base::{Hlc, SLOT_COUNT, SlotRange, TableId};
-use strata_kv::{StreamId, format::change_stream::NoteKind};
+use strata_kv::{
+    StreamId,
+    format::change_stream::{NoteKind, hlc_of},
+};
 use strata_node::change_stream::Audience;
 
 #[derive(Default)]
@@ -76,11 +79,13 @@ impl Consumer {
         Ok(reader)
     }
 
-    /// Whether it has got the last event of its slots.
-    pub(super) fn is_done(&self, committed: &CommittedLog) -> Result<(), String> {
+    /// Whether it has got the last event of its slots that it can get so far.
+    pub(super) fn is_done(&self, cx: &Context, committed: &CommittedLog) -> Result<(), String> {
         if let Some(reader) = &self.reader {
             let mut left = committed.stream(reader.table).after(reader.position, reader.cursor.slots());
-            if let Some(next) = left.find(|change| change.is_event()) {
+            if let Some(next) = left.find(|change| change.is_event())
+                && !committed.must_wait_for(reader.table, reader.cursor.slots(), hlc_of(next.id), EPOCH_MILLIS + cx.now() / MILLI)
+            {
                 return Err(format!("{} does not get the event {}", reader.describe(), next.id));
             }
         }
