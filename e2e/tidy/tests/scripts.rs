@@ -6,9 +6,9 @@ use tempfile::TempDir;
 /// Gates with known outcomes, for the real runner.
 const GATES: &str = r#"#!/usr/bin/env bash
 case "$*" in
---table) printf '%s\n' 'good|all|1|cargo|alone' 'empty|all|1|cargo|alone' 'bad|all|1|one|beside' 'slow|all|1|cargo|alone' 'sick|all|1|cargo|alone' 'hung|all|1|cargo|alone' 'last|all|1|one|alone' ;;
+--table) printf '%s\n' 'good|all|1|cargo|alone' 'empty|all|1|cargo|alone' 'bad|all|1|one|beside' 'cut|all|1|script|alone' 'slow|all|1|cargo|alone' 'sick|all|1|cargo|alone' 'hung|all|1|cargo|alone' 'last|all|1|one|alone' ;;
 good) echo 'test result: ok. 2 passed; 0 failed; 0 ignored;' ;;
-bad) exit 1 ;;
+bad | cut) exit 1 ;;
 *--list) printf '%s: test\n' first second ;;
 slow) echo 'test first ... ok' && tail -f /dev/null ;;
 sick) echo 'test first ... FAILED' && tail -f /dev/null ;;
@@ -84,6 +84,7 @@ fn a_data_folder_with_a_tilde_lies_at_home_unless_it_exists_here() {
 fn a_gate_that_fails_or_runs_nothing_fails_the_suite() {
     check("e2e/suite good", &["2 passed, 0 failed, 0 skipped", "exit 0"]);
     check("e2e/suite good empty bad", &["2 passed, 2 failed, 0 skipped", "exit 1"]);
+    check("e2e/suite cut", &["0 passed, 1 failed, 0 skipped", "exit 1"]);
     check("e2e/suite god", &["no gate is called god; see e2e/suite --list", "exit 2"]);
 }
 
