@@ -7,6 +7,7 @@ use crate::{
     time::{EPOCH_MILLIS, MILLI},
     violation::{Check, Violation},
 };
+use bytes::Bytes;
 use std::{
     collections::{BTreeMap, BTreeSet},
     hash::{DefaultHasher, Hash, Hasher},
@@ -18,7 +19,7 @@ use strata_engine::tablet::{MemoryTablet, Tablet, TabletFamily};
 use strata_kv::{
     AllCounts, Family,
     format::{
-        record,
+        record::{self, Due, Record},
         slab::{self, Summary},
     },
     testing::check_structure,
@@ -28,6 +29,9 @@ use strata_node_api::{ComparisonReport, ComparisonState, ShardReport, ShardRole}
 
 /// How far the cluster's time may be ahead of the true one, in milliseconds: what a clock may be off, and the counter of a burst of writes.
 const AHEAD_MILLIS_MAX: u64 = 550;
+
+/// The database that clients select for FLUSHDB.
+const FLUSHED_DATABASE: u8 = 1;
 
 /// What a replica held when it had applied an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -224,7 +228,17 @@ fn structure(tablet: &MemoryTablet, slots: SlotRange, counts: &AllCounts) -> Res
     for (family, offset) in [(TabletFamily::Data, 0), (TabletFamily::Due, 9)] {
         families[family as usize].retain(|(key, _)| is_kept(&key[offset..]));
     }
+    let [meta, _, due] = &mut families;
+    due.retain(|(key, _)| !may_be_left_by_flush(key, meta));
     check_structure(families.each_ref().map(|records| records.iter().map(|(key, value)| (&key[..], &value[..])).collect()), counts)
+}
+
+/// Whether a due entry is stale, in the database that clients flush. FLUSHDB leaves those while others have keys, which may go first.
+fn may_be_left_by_flush(due_key: &[u8], meta: &[(Vec<u8>, Bytes)]) -> bool {
+    let Some((due_ms, due @ (Due::Key(key) | Due::Fields(key)))) = record::split_due_key(due_key) else { return false };
+    let is_due = |found: Record| Some(due_ms) == if matches!(due, Due::Key(_)) { found.expire_ms } else { found.body.fields_due_ms() };
+    let claims = |(other, value): &(Vec<u8>, Bytes)| other == key && Record::decode(key, value).is_ok_and(is_due);
+    record::database(key) == Some(FLUSHED_DATABASE) && !meta.iter().any(claims)
 }
 
 /// What a replica holds, whether it can read it or not.
