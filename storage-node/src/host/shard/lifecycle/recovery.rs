@@ -8,6 +8,8 @@
 
 mod missed_split;
 
+pub(in crate::host::shard) use missed_split::needs_log;
+
 use super::divergence;
 use crate::{
     agreement::{Agreed, AgreementKind, RecoveryEntry},

@@ -4,7 +4,12 @@ use super::memory;
 use crate::{
     host::{
         Effect,
-        shard::{ShardTurn, context::LoopContext, lifecycle::damage, replica::Replica},
+        shard::{
+            ShardTurn,
+            context::LoopContext,
+            lifecycle::{damage, recovery},
+            replica::Replica,
+        },
     },
     limits,
 };
@@ -121,7 +126,7 @@ impl<T> Replica<T> {
     /// Cuts what is flushed, up to a bound.
     fn cut_log(&mut self, cx: &mut LoopContext<'_, T>, bound: u64) {
         let cut_to = self.raft.flushed.min(bound);
-        if self.tablet.is_none() || cut_to <= self.group.truncated().0 {
+        if self.tablet.is_none() || cut_to <= self.group.truncated().0 || recovery::needs_log(self, cx, cut_to) {
             return;
         }
         assert!(cut_to <= self.raft.flushed, "the log is never cut past what the tablet has flushed");

@@ -39,7 +39,17 @@ pub(super) fn void_doubtful<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, en
     }
 }
 
-/// The term and the payload of an entry, from its own log if that has it. A known change of members has no payload.
+/// Whether a survivor's log must not be cut up to this entry: it may have adopted a change of members as an empty entry, and no write has followed.
+/// So what is cut never puts a split in doubt.
+pub(in crate::host::shard) fn needs_log<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, index: u64) -> bool {
+    if !replica.descriptor.as_ref().is_some_and(|descriptor| descriptor.lacks_quorum_without(&cx.node.identity.banned)) {
+        return false;
+    }
+    let mut earlier = (0..=index).rev().map_while(|index| read_earlier(replica, cx, &[], index)).peekable();
+    earlier.peek().map(|(term, _)| *term).is_none_or(|term| may_follow_pending_change(term, earlier))
+}
+
+/// The term and the payload of an entry, from its own log if that has it. A known change of members has no payload, nor has the last cut entry.
 fn read_earlier<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, archived: &[Entry], index: u64) -> Option<(u64, Option<Bytes>)> {
     let found = archived.binary_search_by_key(&index, |entry| entry.index).ok().map(|nth| &archived[nth]);
     if let Some(entry) = found.filter(|entry| !replica.group.holds(Place { index, term: entry.term })) {
@@ -47,7 +57,7 @@ fn read_earlier<T>(replica: &Replica<T>, cx: &LoopContext<'_, T>, archived: &[En
     }
     let (truncated, truncated_term) = replica.group.truncated();
     if index <= truncated || index > replica.group.persisted_index() {
-        return (index == truncated).then_some((truncated_term, Some(Bytes::new())));
+        return (index == truncated).then_some((truncated_term, None));
     }
     let entry = cx.env.log.entries(replica.shard, index, index + 1, u64::MAX).ok()?.pop()?;
     Some((entry.term, (!is_change(&entry)).then_some(entry.data)))
@@ -133,7 +143,7 @@ mod tests {
             testing::{drive, host_with_voters},
         },
     };
-    use strata_base::{Hlc, ShardId};
+    use strata_base::{Hlc, ShardId, StoreId};
 
     /// Whether a survivor begins to make a child when the bucket has these entries of a new term, and then a split with the survivor's epoch.
     fn splits_after(payloads: &[&Bytes], batch_entries: usize) -> bool {
@@ -166,7 +176,37 @@ mod tests {
     }
 
     #[test]
-    fn a_known_change_of_members_leaves_no_doubt_and_a_cut_log_does() {
+    fn a_survivor_keeps_the_log_that_may_hide_a_change_of_members_and_what_it_has_cut_leaves_no_doubt() {
+        let (empty, other) = (Bytes::new(), Comparison { number: 1, hlc: Hlc::ZERO }.encode());
+        let write = strata_kv::format::entry::Entry { origin: 0, hlc: Hlc::ZERO, effects: Vec::new() }.encode();
+        let mut host = host_with_voters(3);
+        std::sync::Arc::make_mut(&mut host.state_mut().identity).banned = [StoreId(2), StoreId(3)].into();
+        for (payload, is_needed) in [(&empty, false), (&empty, true), (&other, true), (&write, false), (&other, false)] {
+            host.shards().with_replica(ShardId(1), |replica, cx| {
+                replica.recovery.stage = Stage::Working;
+                adopt(
+                    replica,
+                    cx,
+                    vec![Entry { index: replica.group.last_index() + 1, term: 90, hlc: Hlc::ZERO, payload: payload.clone() }],
+                );
+            });
+            for _ in 0..3 {
+                drive(&mut host, 1_000, Event::Tick, |_, _| {});
+            }
+            host.shards().with_replica(ShardId(1), |replica, cx| assert_eq!(needs_log(replica, cx, replica.applied.index), is_needed));
+        }
+        let split = SplitEntry { child: ShardId(2), hlc: Hlc::ZERO, epoch: Epoch(1), catalog_version: 1 }.encode();
+        let mut entries = Vec::new();
+        host.shards().with_replica(ShardId(1), |replica, cx| {
+            assert!(replica.group.truncate(replica.applied.index));
+            entries.push(Entry { index: replica.applied.index + 1, term: 90, hlc: Hlc::ZERO, payload: split.clone() });
+            void_doubtful(replica, cx, &mut entries);
+        });
+        assert_eq!(entries[0].payload, split);
+    }
+
+    #[test]
+    fn a_known_change_of_members_leaves_no_doubt_and_an_unreadable_log_does() {
         assert!(!may_follow_pending_change(6, std::iter::once((6, None))));
         assert!(may_follow_pending_change(6, std::iter::once((6, Some(Bytes::new())))));
     }
