@@ -50,6 +50,9 @@ pub(in crate::shell) type Batch = Vec<Command<Token>>;
 /// Requests or replies of this many bytes are bulk. A leader also ends a message of replies at this size.
 const BULK_BYTES: usize = 64 << 10;
 
+/// How long the reads of one batch go on before other tasks get their turn, in microseconds.
+const READ_TURN_MICROS: u64 = 200;
+
 /// Maximum number of messages with replies that wait for their connection.
 pub(super) const UNSENT_MESSAGES_MAX: usize = 4;
 
@@ -367,8 +370,8 @@ impl Served {
         Ok(rights)
     }
 
-    /// Gives a batch to the host, in its order. Many reads beside the queue take long: a task of their own
-    /// answers them, so that other clients' commands are not behind them.
+    /// Gives a batch to the host, in its order. Reads beside the queue are answered at once, and so together. If they take long,
+    /// a task of their own answers the rest, so that other clients' commands are not behind them.
     fn submit(&mut self, requests: Vec<ForwardRequest>, allowance: Option<usize>) {
         let account = &self.host.memory;
         let (bytes, mut memory) = (argument_bytes(&requests) + requests.len() * COMMAND_BYTES, account.reserve_in(Pool::ForwardedRequests));
@@ -407,26 +410,61 @@ impl Served {
         let Served { host, readers, turns, .. } = self;
         while readers.try_join_next().is_some() {}
         host.submit(commands);
-        match reads.len() {
-            0 => {}
-            1 => host.submit(reads.pop().and_then(|read| host.read_now(read)).into_iter().collect()),
-            _ => drop(readers.spawn(read_in_turn(host.clone(), reads, turns.clone()))),
+        if reads.len() == 1 {
+            return host.submit(reads.pop().and_then(|read| host.read_now(read)).into_iter().collect());
+        }
+        let mut reads = Reads { left: reads.into_iter(), unanswered: BTreeMap::new() };
+        let pause = reads.take_turn(host);
+        if pause.is_some() || !reads.unanswered.is_empty() {
+            readers.spawn(reads.finish(host.clone(), pause, turns.clone()));
         }
     }
 }
 
-async fn read_in_turn(host: HostHandle, reads: Batch, turns: Arc<Turns>) {
-    let mut unanswered: BTreeMap<ShardId, Batch> = BTreeMap::new();
-    for read in reads {
-        let (room, before) = (read.room.clone(), read.room.bytes());
-        if let Some(earlier) = unanswered.get_mut(&read.shard) {
-            earlier.push(read);
-        } else if let Some(read) = host.read_now(read) {
-            unanswered.insert(read.shard, vec![read]);
+/// The reads of one batch that go beside the queue.
+struct Reads {
+    left: std::vec::IntoIter<Command<Token>>,
+    /// Those that no lease has answered from memory, and all behind them for the same shard.
+    unanswered: BTreeMap<ShardId, Batch>,
+}
+
+/// Why a turn has ended before the last read.
+#[derive(Clone, Copy)]
+enum Pause {
+    Time,
+    BulkReply,
+}
+
+impl Reads {
+    fn take_turn(&mut self, host: &HostHandle) -> Option<Pause> {
+        let (room, end_micros) = (self.left.as_slice().first()?.room.clone(), host.clock.micros() + READ_TURN_MICROS);
+        let before = room.bytes();
+        while let Some(read) = self.left.next() {
+            if let Some(earlier) = self.unanswered.get_mut(&read.shard) {
+                earlier.push(read);
+            } else if let Some(read) = host.read_now(read) {
+                self.unanswered.insert(read.shard, vec![read]);
+            }
+            match self.left.len() {
+                0 => {}
+                _ if room.bytes() >= before + BULK_BYTES => return Some(Pause::BulkReply),
+                _ if host.clock.micros() >= end_micros => return Some(Pause::Time),
+                _ => {}
+            }
         }
-        if room.bytes() >= before + BULK_BYTES { turns.wait().await } else { tokio::task::yield_now().await }
+        None
     }
-    join_all(unanswered.into_values().map(|reads| host.clone().read_in_order(reads))).await;
+
+    async fn finish(mut self, host: HostHandle, mut pause: Option<Pause>, turns: Arc<Turns>) {
+        while let Some(why) = pause {
+            match why {
+                Pause::Time => tokio::task::yield_now().await,
+                Pause::BulkReply => turns.wait().await,
+            }
+            pause = self.take_turn(&host);
+        }
+        join_all(self.unanswered.into_values().map(|reads| host.clone().read_in_order(reads))).await;
+    }
 }
 
 #[cfg(test)]
