@@ -13,7 +13,10 @@ use strata_engine::{
     log::{LogStore, StoredEntry},
     tablet::{Reach, Tablet, TabletChange, TabletFamily, TabletRead},
 };
-use strata_kv::{AllCounts, Effect, Family, Read, ReadError, Visitor};
+use strata_kv::{
+    AllCounts, Effect, Family, Read, ReadError, Visitor,
+    command::{Call, Run},
+};
 use strata_raft_group::{EntryKind, LogEntry, LogRead, LogReadError};
 
 /// A replica's log, as Raft reads it.
@@ -94,6 +97,11 @@ impl Read for ViewReader<'_> {
     }
 }
 
+/// A snapshot for one call. That of a SCAN ends its page among many removed keys.
+pub fn snapshot_for<'a>(tablet: &'a dyn Tablet, call: &Call) -> ViewReader<'a> {
+    ViewReader(if matches!(call.spec.run, Run::Cursor(_)) { tablet.snapshot_for_page() } else { tablet.snapshot() })
+}
+
 /// Evaluates over one moment of a tablet. `read` may be called again, and its last result counts.
 pub fn read_atomically<R>(tablet: &dyn Tablet, reach: Reach, mut read: impl FnMut(&dyn Read) -> R) -> R {
     let mut result = None;
@@ -112,6 +120,7 @@ fn to_read(read: Result<Option<Bytes>, EngineError>) -> Result<Option<Bytes>, Re
 fn to_read_error(error: EngineError) -> ReadError {
     match error {
         EngineError::NotInMemory => ReadError::Cold,
+        EngineError::Tombstones(end) => ReadError::Tombstones(end),
         EngineError::Absent { .. } => ReadError::Absent,
         error => ReadError::Storage(error.to_string()),
     }

@@ -156,6 +156,21 @@ pub const RECORDS_AT_ONCE: usize = 1_000;
 /// For how much longer than its deadline a write is waited for that is evaluated aside, in milliseconds: it looks at the clock now and then.
 pub const ASIDE_GRACE_MILLIS: u64 = 1_000;
 
+/// Maximum number of keys that are compared when commands have overtaken a long write: of theirs, and of its own. Beyond it, the queue waits.
+pub const OVERTAKING_KEYS_MAX: usize = 1 << 17;
+
+/// A call that names more keys than this neither overtakes a long write nor is overtaken: the event loop hashes them all.
+pub const OVERTAKING_CALL_KEYS_MAX: usize = 1_024;
+
+/// Likewise a transaction of more words than this.
+pub const OVERTAKING_TRANSACTION_WORDS_MAX: usize = 8_192;
+
+/// The HLCs that a long write keeps for the ids of its new values when it is overtaken: half a millisecond.
+pub const OVERTAKEN_IDS_MAX: u64 = 1 << 15;
+
+/// Maximum number of scripts and commands that a leader remembers as too slow to be overtaken. Beyond it, no write of the shard is.
+pub const SLOW_KINDS_MAX: usize = 256;
+
 /// After long writes have held a shard for so many ticks in a row, the next one waits, so that expiry, tiering and the archive get a turn.
 pub const ASIDE_TICKS_MAX: u64 = 10;
 
@@ -193,12 +208,15 @@ pub const FORWARDED_RIGHTS_MAX: usize = 256;
 /// Instructions that scripts may take on a thread that others wait for: about a millisecond.
 pub const SCRIPT_STEPS_AT_ONCE: u64 = 100_000;
 
-/// Records that a write may visit before it is evaluated aside: until then it holds the event loop, and afterwards its shard's queue, until all before it is applied.
+/// Records that a write may visit before it is evaluated aside: until then it holds the event loop.
 pub const WRITE_RECORDS_AT_ONCE: usize = 10_000;
 
 /// Moments of tablets that are kept for long reads in the queue. Each has a thread, and the disk keeps what is overwritten meanwhile. Where there are more,
 /// the event loop reads by itself.
 pub const MOMENTS_MAX: usize = 16;
+
+/// Maximum size of the counters of sorted sets that the leader of a shard caches, in bytes: those of about 40 million members.
+pub const COUNTER_CACHE_BYTES_MAX: usize = 8 << 20;
 
 /// Maximum number of queued commands in one prefetch: one full pipeline.
 pub const PREFETCH_COMMANDS_MAX: usize = PIPELINE_MAX;
@@ -208,6 +226,12 @@ pub const PREFETCH_JOBS_MAX: usize = 16;
 
 /// Threads that run prefetch jobs for all shards. They are separate from [`READERS`], which clients' reads may all occupy.
 pub const PREFETCH_THREADS: usize = 32;
+
+/// The number of keys in one batched lookup. RocksDB divides larger batches into parts of this size.
+pub const PREFETCH_BATCH_KEYS: usize = 32;
+
+/// Maximum length of a key in such a lookup, in bytes.
+pub const PREFETCH_BATCH_KEY_BYTES_MAX: usize = 1 << 10;
 
 /// A command with more keys than this has them prefetched side by side, and not by a dry run.
 pub const PREFETCH_SERIAL_KEYS_MAX: usize = 256;
@@ -276,6 +300,9 @@ pub const EXPIRY_STEP_RECORDS_MAX: usize = 2_000;
 
 /// Expiry steps and their prefetches in one tick, shared by the shards that have a backlog: about 25,000 keys a second.
 pub const EXPIRY_STEPS_PER_TICK: usize = 8;
+
+/// The size of a step while expiry yields to clients. Each has a prefetch of its own, if it needs one, on one thread.
+pub const EXPIRY_YIELDING_STEP_RECORDS: usize = 100;
 
 /// The least share of one shard: a prefetch and a step.
 pub const EXPIRY_STEPS_PER_TICK_MIN: usize = 2;

@@ -42,6 +42,7 @@ pub const FORMATS: &[Format] = &[
     format("intents and commit rows", Disk, &["storage-node/kv/testdata/format/v2/intents.txt"], "intents"),
     format("steps of transactions across shards", Wire, &["storage-node/kv/testdata/format/v2/steps.txt"], "steps"),
     format("entries of commands", Disk, &["storage-node/kv/testdata/format/v2/entries.txt"], "log_entries"),
+    format("the rank tree of a sorted set", Disk, &["storage-node/kv/testdata/format/v2/rank_tree.txt"], "log_entries"),
     format("agreements as entries", Disk, &["storage-node/testdata/format/v1/binary.txt"], "log_entries"),
     format("agreed documents of a tablet", Disk, &["storage-node/testdata/format/v1/binary.txt"], "agreed_documents"),
     format("the applied state of a tablet", Disk, &["storage-node/testdata/format/v1/binary.txt"], "applied_states"),

@@ -20,6 +20,7 @@ use std::{fmt, str::FromStr};
 /// | 11 | rows in slabs |
 /// | 12 | transactions across shards |
 /// | 13 | idle shards log nothing for a change stream, standbys get locks and replies, a table is seeded from another cluster |
+/// | 14 | large sorted sets count their members in a tree |
 ///
 /// A change that the previous release cannot read gets a new level, and is used only once the catalog has that level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -30,7 +31,7 @@ impl FeatureLevel {
     /// The level of anything that names none.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest level that this build supports. New clusters and new standalone folders start at it.
-    pub const NEWEST: FeatureLevel = FeatureLevel(13);
+    pub const NEWEST: FeatureLevel = FeatureLevel(14);
 
     /// A sorted set or a stream may keep stale rows, so that a removal of any size is one small entry.
     pub const STALE_ROWS: FeatureLevel = FeatureLevel(3);
@@ -92,6 +93,8 @@ impl FeatureLevel {
     pub const REPORTED_POSITIONS: FeatureLevel = FeatureLevel(13);
     /// The load of a table may be a seed from another cluster's archive. Older builds refuse the field.
     pub const SEEDS: FeatureLevel = FeatureLevel(13);
+    /// A large sorted set has parents above its runs. Older builds refuse its record.
+    pub const RANK_TREE: FeatureLevel = FeatureLevel(14);
 
     /// Whether it is left out of encodings, since builds of level 1 refuse the field.
     pub fn is_first(&self) -> bool {

@@ -53,7 +53,7 @@ mistakes! {
     PayloadLeaked = "payload-leaked",
     /// The due entry of a key stays when its expire time goes.
     DueLeft = "due-left",
-    /// The queue of a shard goes on while a write is evaluated aside.
+    /// Any command overtakes a write that is evaluated aside, and nobody looks for conflicts.
     AsideOvertaken = "aside-overtaken",
     /// The rows of a staged write have no guard, so nothing reclaims them if its last entry never comes.
     StagedWithoutGuard = "staged-without-guard",
@@ -385,6 +385,14 @@ mistakes! {
     GivesWayToSlow = "gives-way-to-slow",
     /// A table at its quota of storage refuses deletes, too.
     QuotaRefusesDeletes = "quota-refuses-deletes",
+    /// A new member of a sorted set is counted in its run, and not in its parent.
+    ParentSkipped = "parent-skipped",
+    /// The last parent of a sorted set stays when its members go.
+    ParentLeft = "parent-left",
+    /// The counters that a leader has cached do not follow its writes.
+    CountersStale = "counters-stale",
+    /// The rest of a pipeline overtakes its long write.
+    PipelineOvertakes = "pipeline-overtakes",
 }
 
 #[cfg(feature = "planted")]

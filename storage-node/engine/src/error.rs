@@ -1,5 +1,6 @@
 //! Errors of what survives a process.
 
+use bytes::Bytes;
 use std::{fmt::Display, path::Path};
 
 /// Disk or library failed, or what they gave back is damaged.
@@ -19,6 +20,9 @@ pub enum EngineError {
     /// The disk would have to be read, and only memory was asked.
     #[error("what was asked for is not in memory")]
     NotInMemory,
+    /// The scan for a [page](crate::tablet::Tablet::snapshot_for_page) has passed many removed rows. It has visited all rows before this key.
+    #[error("the scan has passed too many removed rows")]
+    Tombstones(Bytes),
     /// A file of an attach-first restore is needed and has not arrived. Unlike the other errors, this one passes.
     #[error("the restore has not fetched the file {file} yet")]
     Absent {

@@ -8,7 +8,7 @@
 use crate::EngineError;
 use bytes::Bytes;
 use std::{
-    ops::ControlFlow,
+    ops::{ControlFlow, Deref},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -33,7 +33,7 @@ pub use damage::DamageMark;
 pub use digest::TabletDigest;
 pub use manifest::FileChecksums;
 pub use memory::{MemoryTablet, MemoryTabletStore};
-pub use read_set::{ReadSet, Recorder};
+pub use read_set::{ReadSet, Recorder, ScanCache};
 #[cfg(feature = "disk")]
 pub use rocks::{DiskSpace, LiveFile, LiveTablet, ReadFile, RocksSettings, RocksTabletStore, SortedWriter, TabletRemains};
 
@@ -103,6 +103,11 @@ pub trait TabletRead {
     /// The value of a key.
     fn get(&self, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
 
+    /// The values of some keys of the meta family, which are in order. Together they cost less than one by one.
+    fn get_records(&self, keys: &[Bytes]) -> Vec<Result<Option<Bytes>, EngineError>> {
+        keys.iter().map(|key| self.get(TabletFamily::Meta, key)).collect()
+    }
+
     /// Visits `from <= key < to` in order, until the visitor breaks. Some may have been visited before memory turns out not to suffice.
     fn scan(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError>;
 
@@ -110,9 +115,13 @@ pub trait TabletRead {
     fn scan_back(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError>;
 }
 
-impl<R: TabletRead + ?Sized> TabletRead for &R {
+impl<P: Deref<Target: TabletRead>> TabletRead for P {
     fn get(&self, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         (**self).get(family, key)
+    }
+
+    fn get_records(&self, keys: &[Bytes]) -> Vec<Result<Option<Bytes>, EngineError>> {
+        (**self).get_records(keys)
     }
 
     fn scan(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
@@ -169,7 +178,13 @@ pub trait Tablet: Send + Sync {
     /// Reads of this moment, whatever is written meanwhile.
     fn snapshot(&self) -> Box<dyn TabletRead + '_>;
 
-    /// What memory holds of this moment: both of the above.
+    /// A snapshot for one page of a walk. A forward scan of the meta family ends with [`EngineError::Tombstones`] where many removed rows follow
+    /// each other.
+    fn snapshot_for_page(&self) -> Box<dyn TabletRead + '_> {
+        self.snapshot()
+    }
+
+    /// What memory holds of this moment: both [`Tablet::in_memory`] and [`Tablet::snapshot`].
     fn snapshot_in_memory(&self) -> Box<dyn TabletRead + '_>;
 
     /// Lets `read` see one moment, which may cost less than a snapshot. If a write gets in the way, a read fails and `read` is called again.

@@ -557,6 +557,11 @@ impl Call {
         self.spec.is_write() && !is_exempt
     }
 
+    /// Whether it reads no more than [`View::prefetch`] does for its keys, as long as their values lie in their records.
+    pub fn reads_only_its_keys(&self) -> bool {
+        self.wrappers.is_empty() && (self.spec.group == "string" || matches!(self.spec.name, "del" | "unlink" | "expire" | "pexpire"))
+    }
+
     /// The positions of the keys among the arguments.
     pub fn key_positions(&self) -> impl Iterator<Item = usize> {
         let Keys { first, last, step, further } = self.spec.keys;

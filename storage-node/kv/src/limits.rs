@@ -88,6 +88,9 @@ pub const STAGED_ENTRY_SHARE: usize = 12;
 /// Maximum number of effects in a staged entry: a few milliseconds of the event loop that applies it.
 pub const STAGED_EFFECTS_MAX: usize = 4_096;
 
+/// Maximum number of runs that one write reads to cut a parent: a few milliseconds. A sorted set of an older release may have far more.
+pub const CUT_RUNS_MAX: usize = 4_096;
+
 /// Maximum number of effects of a command on a thread that others wait for.
 pub const EFFECTS_AT_ONCE: usize = 10_000;
 
@@ -218,7 +221,7 @@ const _: () = assert!(
     4 * (DUE_BYTES_MAX + FIELD_BYTES_MAX) + 3 * EFFECT_BYTES_MAX / RENEWED_SHARE <= EFFECT_BYTES_MAX,
     "a step of expiry is never refused"
 );
-const _: () = assert!(8 * FIELD_BYTES_MAX <= EFFECT_BYTES_MAX, "the longest member can get another score, and begin a run");
+const _: () = assert!(11 * FIELD_BYTES_MAX < EFFECT_BYTES_MAX, "the longest member can get another score, and begin a run and a parent");
 const _: () = assert!(BULK_BYTES_MAX + EFFECT_BYTES_MAX <= STAGED_BYTES_MAX, "the longest argument can be written");
 const _: () = assert!(BULK_BYTES_MAX < REQUEST_BYTES_MAX, "a request holds at least one bulk string of any size");
 

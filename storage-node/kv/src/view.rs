@@ -47,6 +47,7 @@ pub mod notifications;
 pub(crate) mod overlay;
 pub(crate) mod random;
 pub(crate) mod ranges;
+mod ranks;
 mod renewal;
 mod rows;
 mod runs;
@@ -121,6 +122,8 @@ pub struct View<'a> {
     expires: i64,
     /// Reads see it, too: a field that they do not show may have expired.
     needs_tick: Cell<bool>,
+    /// See [`Evaluation::valid_until_ms`].
+    valid_until_ms: Cell<Option<u64>>,
     waits: bool,
     /// The instructions that its scripts have taken.
     pub(crate) script_steps: u64,
@@ -188,6 +191,7 @@ impl<'a> View<'a> {
             keys: 0,
             expires: 0,
             needs_tick: Cell::new(false),
+            valid_until_ms: Cell::new(None),
             waits: false,
             script_steps: 0,
             script_memory: Default::default(),
@@ -213,6 +217,7 @@ impl<'a> View<'a> {
             effects,
             hlc,
             needs_tick: self.needs_tick.get(),
+            valid_until_ms: self.valid_until_ms.get(),
             used,
             waits,
             locked_until_ms: self.locks.awaited_until_ms,
@@ -397,6 +402,7 @@ impl<'a> View<'a> {
     }
 
     fn counts_of(&self, database: u8) -> Counts {
+        self.valid_until_ms.set(Some(0));
         self.overlay.counts(database, self.facts.counts.of(database))
     }
 

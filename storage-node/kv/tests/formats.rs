@@ -53,6 +53,7 @@ fn meaning_of_record(record: &Record) -> String {
             let ends =
                 if collection.kind.has_ends() { format!(" low={:x} high={:x}", collection.low, collection.high) } else { String::new() };
             let runs = if collection.kind == Kind::SortedSet { format!(" runs={}", collection.runs) } else { String::new() };
+            let runs = if collection.parents > 0 { format!("{runs} parents={}", collection.parents) } else { runs };
             let StreamState { first, last, max_deleted, added, numbers, others } = collection.stream;
             let stream = if collection.kind == Kind::Stream {
                 format!(" first={first} last={last} max_deleted={max_deleted} added={added} numbers={numbers} others={others}")

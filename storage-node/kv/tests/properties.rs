@@ -78,9 +78,9 @@ fn a_record() -> impl Strategy<Value = Record> {
         |(kind, size, (ends, runs), stream, elements, expiring)| {
             let expiring = expiring.filter(|_| kind == Kind::Hash).map(|(due_ms, fields)| Expiring { due_ms, fields: fields.min(size) });
             let [low, high] = if kind.has_ends() { ends } else { [0; 2] };
-            let runs = if kind == Kind::SortedSet { runs } else { 0 };
+            let (runs, parents) = if kind == Kind::SortedSet { (runs, runs % 3 * (runs / 128)) } else { (0, 0) };
             let stream = if kind == Kind::Stream { stream } else { StreamState::default() };
-            Body::Collection(Collection { low, high, runs, expiring, stream, ..Collection::new(kind, size, elements) })
+            Body::Collection(Collection { low, high, runs, parents, expiring, stream, ..Collection::new(kind, size, elements) })
         },
     );
     let body = prop_oneof![bytes().prop_map(Body::String), chunks, collection];

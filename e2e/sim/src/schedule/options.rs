@@ -450,12 +450,13 @@ impl Options {
 
     /// Where values lie.
     pub(crate) fn layout(&self) -> Layout {
-        let small = |bytes| Layout {
+        let small = |bytes: usize| Layout {
             string_bytes_max: bytes,
             elements_bytes_max: 8 * bytes,
             chunk_bits: 2,
             edited_chunk_bits: 1,
-            run_members_max: 8,
+            run_members_max: if bytes.is_multiple_of(2) { 8 } else { 3 },
+            parent_members_max: 8,
             marked_reply_bytes_max: 100,
         };
         self.value_bytes.map_or_else(Layout::default, small)

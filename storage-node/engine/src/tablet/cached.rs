@@ -186,6 +186,10 @@ impl Tablet for CachedTablet {
         self.tablet.snapshot()
     }
 
+    fn snapshot_for_page(&self) -> Box<dyn TabletRead + '_> {
+        self.tablet.snapshot_for_page()
+    }
+
     fn snapshot_in_memory(&self) -> Box<dyn TabletRead + '_> {
         self.tablet.snapshot_in_memory()
     }

@@ -17,6 +17,10 @@ use std::{
     },
 };
 
+mod scan_cache;
+
+pub use scan_cache::ScanCache;
+
 /// Records and key ranges of a tablet whose content is known.
 #[derive(Debug, Default)]
 pub struct ReadSet {
@@ -175,6 +179,19 @@ impl<'a> Recorder<'a> {
     /// Whether the byte limit is reached.
     pub fn is_full(&self) -> bool {
         self.bytes.get() >= self.bytes_max.get()
+    }
+
+    /// Copies the records of some keys by one batched lookup, unless the limit is reached. A key that fails is left to [`TabletRead::get`].
+    pub fn copy_records(&self, mut keys: Vec<Bytes>) {
+        if self.is_full() {
+            return;
+        }
+        keys.sort_unstable();
+        keys.dedup();
+        keys.retain(|key| !self.read_set.borrow().families[TabletFamily::Meta as usize].records.contains_key(key));
+        for (value, key) in self.snapshot.get_records(&keys).into_iter().zip(keys) {
+            value.into_iter().for_each(|value| self.copy(TabletFamily::Meta, key.clone(), value));
+        }
     }
 
     /// Everything that was read.

@@ -9,8 +9,8 @@ use super::{
 use crate::EngineError;
 use bytes::Bytes;
 use rocksdb::{
-    ColumnFamily, ColumnFamilyDescriptor, DB, ErrorKind, FlushOptions, IteratorMode, Options, ReadOptions, ReadTier, Snapshot, WriteBatch,
-    WriteOptions,
+    ColumnFamily, ColumnFamilyDescriptor, DB, DBPinnableSlice, ErrorKind, FlushOptions, IteratorMode, Options, ReadOptions, ReadTier,
+    Snapshot, WriteBatch, WriteOptions,
     checkpoint::Checkpoint,
     properties::{ACTUAL_DELAYED_WRITE_RATE, ESTIMATE_PENDING_COMPACTION_BYTES, IS_WRITE_STOPPED, LIVE_SST_FILES_SIZE},
 };
@@ -38,12 +38,16 @@ mod memory;
 mod moment;
 mod open_tablets;
 mod options;
+mod page;
 mod reclaim;
 mod remains;
 mod scrub;
 mod sorted;
 
-use compaction::deferral::{self, Deferral};
+use compaction::{
+    deferral::{self, Deferral},
+    postponement::Postponement,
+};
 use damage::Damage;
 use large_rows::{LargeRows, Turn};
 use memory::SharedMemory;
@@ -63,8 +67,11 @@ const READAHEAD_BYTES: usize = 256 << 10;
 /// short request at a time leaves the disk to others.
 const VERIFY_READAHEAD_BYTES: usize = 128 << 10;
 
-/// Removed records that a read in memory passes before it gives up: about a millisecond.
+/// Removed records that a read in memory passes before it gives up: a millisecond or two.
 const SKIPPED_RECORDS_MAX: u64 = 10_000;
+
+/// The same among keys. Only walks scan these, and they lose little by going on elsewhere.
+const SKIPPED_KEYS_MAX: u64 = 1_000;
 
 /// Deleted ranges that are compacted after one flush; further ones wait for ordinary compactions.
 const DELETED_RANGES_MAX: usize = 64;
@@ -219,6 +226,7 @@ struct RocksTablet {
     space: reclaim::SpaceState,
     rewrites_deferred: RewritesDeferred,
     deferral: Mutex<Deferral>,
+    postponement: Postponement,
     damage: Arc<Damage>,
     large_rows: LargeRows,
 }
@@ -234,7 +242,7 @@ impl Drop for RocksTablet {
 
 impl RocksTablet {
     fn new(db: DB, write_options: WriteOptions, path: &Path, is_temporary: bool, attachment: Option<Attachment>) -> RocksTablet {
-        let (anywhere, in_memory) = (ReadOptions::default(), in_memory_options());
+        let (anywhere, in_memory) = (ReadOptions::default(), in_memory_options(TabletFamily::Data));
         let (path, (deleted, whole_filter_files)) = (path.to_owned(), Default::default());
         RocksTablet {
             db,
@@ -254,6 +262,7 @@ impl RocksTablet {
             space: reclaim::SpaceState::new(),
             rewrites_deferred: RewritesDeferred::default(),
             deferral: Mutex::default(),
+            postponement: Postponement::default(),
             damage: Arc::default(),
             large_rows: LargeRows::default(),
         }
@@ -314,10 +323,10 @@ impl RocksTablet {
 /// What memtables and block cache hold, while a scan passes no more than [`SKIPPED_RECORDS_MAX`] removed records.
 struct InMemory<'a>(&'a RocksTablet);
 
-fn in_memory_options() -> ReadOptions {
+fn in_memory_options(family: TabletFamily) -> ReadOptions {
     let mut options = ReadOptions::default();
     options.set_read_tier(ReadTier::BlockCache);
-    options.set_max_skippable_internal_keys(SKIPPED_RECORDS_MAX);
+    options.set_max_skippable_internal_keys(if family == TabletFamily::Meta { SKIPPED_KEYS_MAX } else { SKIPPED_RECORDS_MAX });
     options
 }
 
@@ -327,11 +336,11 @@ impl TabletRead for InMemory<'_> {
     }
 
     fn scan(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
-        self.0.scan_by(in_memory_options(), family, (from, to), IteratorMode::Start, visit)
+        self.0.scan_by(in_memory_options(family), family, (from, to), IteratorMode::Start, visit)
     }
 
     fn scan_back(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
-        self.0.scan_by(in_memory_options(), family, (from, to), IteratorMode::End, visit)
+        self.0.scan_by(in_memory_options(family), family, (from, to), IteratorMode::End, visit)
     }
 }
 
@@ -349,8 +358,8 @@ impl AtOnce<'_> {
         if self.is_in_memory || self.access == Access::Sequential { None } else { self.tablet.large_rows.turn(family) }
     }
 
-    fn options(&self) -> ReadOptions {
-        let mut options = if self.is_in_memory { in_memory_options() } else { ReadOptions::default() };
+    fn options(&self, family: TabletFamily) -> ReadOptions {
+        let mut options = if self.is_in_memory { in_memory_options(family) } else { ReadOptions::default() };
         options.set_snapshot(&self.snapshot);
         if self.access == Access::Sequential {
             options.fill_cache(false);
@@ -363,17 +372,28 @@ impl AtOnce<'_> {
 impl TabletRead for AtOnce<'_> {
     fn get(&self, family: TabletFamily, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let _turn = self.turn(family);
-        self.tablet.get_by(&self.options(), family, key)
+        self.tablet.get_by(&self.options(family), family, key)
+    }
+
+    fn get_records(&self, keys: &[Bytes]) -> Vec<Result<Option<Bytes>, EngineError>> {
+        let (tablet, family) = (self.tablet, TabletFamily::Meta);
+        let found = tablet.db.batched_multi_get_cf_opt(tablet.family(family), keys, true, &self.options(family));
+        // RocksDB may report one key's failure for its neighbours, too. Each gets its own from a second read.
+        let copy = |(found, key): (Result<Option<DBPinnableSlice<'_>>, _>, &Bytes)| match found {
+            Ok(value) => Ok(value.map(|value| Bytes::copy_from_slice(&value))),
+            Err(_) => self.get(family, key),
+        };
+        found.into_iter().zip(keys).map(copy).collect()
     }
 
     fn scan(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
         let _turn = self.turn(family);
-        self.tablet.scan_by(self.options(), family, (from, to), IteratorMode::Start, visit)
+        self.tablet.scan_by(self.options(family), family, (from, to), IteratorMode::Start, visit)
     }
 
     fn scan_back(&self, family: TabletFamily, from: &[u8], to: &[u8], visit: &mut TabletVisitor<'_>) -> Result<(), EngineError> {
         let _turn = self.turn(family);
-        self.tablet.scan_by(self.options(), family, (from, to), IteratorMode::End, visit)
+        self.tablet.scan_by(self.options(family), family, (from, to), IteratorMode::End, visit)
     }
 }
 
@@ -401,6 +421,11 @@ impl Tablet for RocksTablet {
         Box::new(AtOnce { tablet: self, snapshot: self.db.snapshot(), is_in_memory: false, access: Access::Random })
     }
 
+    fn snapshot_for_page(&self) -> Box<dyn TabletRead + '_> {
+        let moment = AtOnce { tablet: self, snapshot: self.db.snapshot(), is_in_memory: false, access: Access::Random };
+        Box::new(page::Page { moment })
+    }
+
     fn snapshot_in_memory(&self) -> Box<dyn TabletRead + '_> {
         Box::new(AtOnce { tablet: self, snapshot: self.db.snapshot(), is_in_memory: true, access: Access::Random })
     }
@@ -414,7 +439,12 @@ impl Tablet for RocksTablet {
         for change in coalesce::coalesce(&changes) {
             match change {
                 TabletChange::Put(family, key, value) => self.put_row(&mut batch, *family, key, value),
-                TabletChange::Delete(family, key) => batch.delete_cf(self.family(*family), key),
+                TabletChange::Delete(family, key) => {
+                    if *family == TabletFamily::Meta {
+                        self.postponement.count_deleted_key();
+                    }
+                    batch.delete_cf(self.family(*family), key);
+                }
                 // Of a range that ends before it begins RocksDB would make an error, and take no write after it.
                 TabletChange::DeleteRange(family, from, to) if from < to => {
                     batch.delete_range_cf(self.family(*family), from, to);

@@ -7,6 +7,9 @@ use crate::{ErrorReply, Failure, Members, Reply, Side, View, limits, protocol::n
 use bytes::Bytes;
 use std::{collections::VecDeque, ops::ControlFlow};
 
+/// A list is written anew where one element of so many goes. New rows are staged beside other writes, but deletions share one long entry.
+const REWRITTEN_FROM_SHARE: u64 = 8;
+
 /// The row of LREM.
 pub static SPEC: Spec = Spec {
     name: "lrem",
@@ -38,7 +41,7 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         if is_over { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })?;
     let is_too_many = removed > positions.len() as u64;
-    if (is_too_many || (removed > limits::RECLAIMED_BY_KEY_MAX && removed >= list.len() / 2))
+    if (is_too_many || (removed > limits::RECLAIMED_BY_KEY_MAX && removed >= list.len() / REWRITTEN_FROM_SHARE))
         && let Some(others) = others(&list, (side, element, removed), view)?
     {
         view.put_list(key, &others, list.expire_ms)?;

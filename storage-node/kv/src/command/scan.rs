@@ -7,12 +7,14 @@
 //! A node that does not know a ticket begins the slot again, without tickets: a tag then comes in windows of its keys' own hashes, up to
 //! [`limits::SCAN_RECORDS_MAX`] keys a page, and each page visits the whole tag.
 //!
+//! Where many keys were deleted and are not compacted yet, a page ends among them, and may be empty.
+//!
 //! The walk goes from shard to shard: at the end of a shard's slots the cursor points at the slot after them, and it is 0 after the last.
 
 use super::{Keys, Run, Spec};
 use crate::{
-    ErrorReply, Failure, Reply, View,
-    format::record,
+    ErrorReply, Failure, ReadError, Reply, View,
+    format::record::{self, Head},
     limits,
     protocol::{glob, number},
 };
@@ -188,36 +190,84 @@ fn page(cursor: &[u8], from_key: Option<&Bytes>, options: &[Bytes], view: &mut V
     let bound = view.keyspace().place_bound(begin.slot, begin.h);
     // The cluster port of an older build may have moved the cursor to another slot.
     let resumed = from_key.filter(|key| key.starts_with(&bound));
-    let (mut place, mut of_place) = (Place::new((begin.slot, begin.h), begin.window), resumed.map_or(0, |_| limits::SCAN_TAG_KEYS_MIN));
-    let (mut page, mut next, mut next_key, mut visited) = (Vec::new(), None, None, 0);
-    let (mut page_bytes, may_keep) = (0, view.keep_check());
-    view.scan_keys(resumed.unwrap_or(&bound), &mut |encoded, head| {
-        let of @ (slot, h) = record::place(encoded).unwrap_or_default();
-        let is_full = visited >= options.count || page_bytes + place.bytes >= limits::SCAN_BYTES_MAX;
-        let ends_in_tag = from_key.is_some() && of == place.of && of_place >= limits::SCAN_TAG_KEYS_MIN && is_full;
-        if of != place.of || ends_in_tag {
-            page_bytes += place.bytes;
-            (next, of_place) = (std::mem::replace(&mut place, Place::new(of, 0)).finish(&mut page), 0);
-            if next.is_none() && is_full {
-                // A slot that is walked without tickets stays so: the next one might be unknown again, and the walk would never end.
-                next = Some(Cursor { slot, h, window: if slot == begin.slot { begin.window.min(Cursor::FIRST_WINDOW) } else { 0 } });
-                next_key = ends_in_tag.then(|| Reply::Bulk(Bytes::copy_from_slice(encoded)));
-            }
-            if next.is_some() {
-                return ControlFlow::Break(());
-            }
-        }
-        (visited, of_place) = (visited + 1, of_place + 1);
-        let key = record::user_key(encoded).unwrap_or_default();
-        let is_of_type = |wanted: &Bytes| head.is_some_and(|head| wanted.eq_ignore_ascii_case(head.type_name().as_bytes()));
-        if head.is_some() && options.type_name.is_none_or(is_of_type) && options.matches(key) {
-            place.add(key);
-        }
-        if may_keep(page_bytes + place.bytes) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-    })?;
-    if !may_keep(page_bytes + place.bytes) {
+    let (place, of_place) = (Place::new((begin.slot, begin.h), begin.window), resumed.map_or(0, |_| limits::SCAN_TAG_KEYS_MIN));
+    let (keys, bytes, visited, next, next_key) = Default::default();
+    let mut page = Page { options, begin, has_tickets: from_key.is_some(), keys, bytes, visited, place, of_place, next, next_key };
+    let (mut from, may_keep) = (resumed.unwrap_or(&bound).clone(), view.keep_check());
+    while page.next.is_none() {
+        let scanned = view.scan_keys(&from, &mut |encoded, head| {
+            page.visit(encoded, head);
+            if page.next.is_none() && may_keep(page.bytes + page.place.bytes) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        from = match scanned {
+            Ok(()) => break,
+            Err(Failure::Read(ReadError::Tombstones(reached))) => reached,
+            Err(failure) => return Err(failure),
+        };
+        page.end_among_removed(&from, view.slots().served().last());
+    }
+    if !may_keep(page.bytes + page.place.bytes) {
         return Err(ErrorReply::REPLY_TOO_LARGE.into());
     }
-    let next = next.or_else(|| place.finish(&mut page)).unwrap_or_else(|| Cursor::at_slot(view.slots().served().last() + 1));
-    Ok(Reply::Array([Reply::bulk(next.as_u64().to_string()), Reply::Array(page)].into_iter().chain(next_key).collect()))
+    let Page { mut keys, place, next, next_key, .. } = page;
+    let next = next.or_else(|| place.finish(&mut keys)).unwrap_or_else(|| Cursor::at_slot(view.slots().served().last() + 1));
+    Ok(Reply::Array([Reply::bulk(next.as_u64().to_string()), Reply::Array(keys)].into_iter().chain(next_key.map(Reply::Bulk)).collect()))
+}
+
+/// A page while it is filled.
+struct Page<'a> {
+    options: Options<'a>,
+    begin: Cursor,
+    /// Whether it may end within a hash tag.
+    has_tickets: bool,
+    /// The keys of earlier places, and their size.
+    keys: Vec<Reply>,
+    bytes: usize,
+    visited: usize,
+    place: Place,
+    /// The number of keys that were visited in that place.
+    of_place: usize,
+    /// Set when it has ended. Within a hash tag, so is the key to go on at.
+    next: Option<Cursor>,
+    next_key: Option<Bytes>,
+}
+
+impl Page<'_> {
+    /// Adds a key, or ends before it.
+    fn visit(&mut self, encoded: &[u8], head: Option<&Head>) {
+        let of = record::place(encoded).unwrap_or_default();
+        let is_full = self.visited >= self.options.count || self.bytes + self.place.bytes >= limits::SCAN_BYTES_MAX;
+        if of != self.place.of || (self.has_tickets && self.of_place >= limits::SCAN_TAG_KEYS_MIN && is_full) {
+            self.leave_place(encoded, is_full);
+        }
+        let key = record::user_key(encoded).unwrap_or_default();
+        let is_of_type = |wanted: &Bytes| head.is_some_and(|head| wanted.eq_ignore_ascii_case(head.type_name().as_bytes()));
+        if self.next.is_none() && head.is_some() && self.options.type_name.is_none_or(is_of_type) && self.options.matches(key) {
+            self.place.add(key);
+        }
+        (self.visited, self.of_place) = (self.visited + 1, self.of_place + 1);
+    }
+
+    /// The scan has passed many removed keys, and has come to this one, which may be shorter than a place. Ends there if a cursor can say so.
+    fn end_among_removed(&mut self, reached: &[u8], last_slot: u16) {
+        let mut encoded = reached.to_vec();
+        encoded.resize(reached.len().max(record::PLACE_BYTES), 0);
+        if record::place(&encoded).is_some_and(|of| of.0 <= last_slot && (self.has_tickets || of != self.place.of)) {
+            self.leave_place(&encoded, true);
+        }
+    }
+
+    /// Moves the keys of the current place to the page, and goes on at a meta key or ends before it.
+    fn leave_place(&mut self, encoded: &[u8], ends: bool) {
+        let of @ (slot, h) = record::place(encoded).unwrap_or_default();
+        let left = std::mem::replace(&mut self.place, Place::new(of, 0));
+        let is_in_tag = left.of == of;
+        (self.bytes, self.of_place) = (self.bytes + left.bytes, 0);
+        self.next = left.finish(&mut self.keys);
+        if self.next.is_none() && ends {
+            // A slot that is walked without tickets stays so: the next one might be unknown again, and the walk would never end.
+            let window = if slot == self.begin.slot { self.begin.window.min(Cursor::FIRST_WINDOW) } else { 0 };
+            (self.next, self.next_key) = (Some(Cursor { slot, h, window }), is_in_tag.then(|| Bytes::copy_from_slice(encoded)));
+        }
+    }
 }

@@ -16,6 +16,9 @@ pub enum ReadError {
     /// It takes longer than it may here: evaluate again where nobody waits for it.
     #[error("it takes too long")]
     Long,
+    /// A scan has passed many removed rows, and ends before this key. Only the reader of a page of SCAN does so.
+    #[error("the scan has passed too many removed rows")]
+    Tombstones(Bytes),
     /// Payloads or slabs lie in the bucket: evaluate again once they were fetched.
     #[error("the value lies in the object store")]
     Frozen(Vec<Wanted>),

@@ -3,11 +3,13 @@
 //! ```text
 //! meta  key    database(1) slot(2) h(4) user-key
 //!              (below `ff ff ff 00000000` lie the segments, see [`crate::upkeep::tiering`], and below `ff 00 00 00000000` the libraries, see [`crate::format::library::Library`], and below `ff 00 01 00000000` what nodes share, see [`crate::connection::shared`], and at `ff 00 03 00000000` the [state of the change stream](crate::format::change_stream::State), and below `ff 00 05 00000000` [intents](crate::format::intent))
-//!       value  version(1)=2 type(1) flags(1) hlc(8) [read_minute(4)] [expire_ms(8)] [fields_due_ms(8)] [id(8)] [segment(4) offset(4) bytes(4) crc32(4)] state payload
+//!       value  version(1)=2 type(1) flags(1) hlc(8) [more_flags(1)] [read_minute(4)] [expire_ms(8)] [fields_due_ms(8)] [id(8)] [segment(4) offset(4) bytes(4) crc32(4)] state payload
 //!              flags    1: there is expire_ms; 2: fields of the hash expire, the first of them no earlier than at fields_due_ms; 4: there is id, and the payload lies in the data family; 8: it lies in a segment of the bucket, there;
 //!                       16: there is read_minute, the last time that a read was noted, in minutes since the Unix epoch;
-//!                       from feature level 3 on, 32: there is order; 64: there is stale, and with it 2 says that a sweep is due at fields_due_ms
-//!              state    of a string that lies apart length(8) chunk_bits(1), otherwise nothing; of a collection size(8), of a hash whose fields expire also expiring(8), of a list or sorted set also low(8) high(8), and of a sorted set runs(4);
+//!                       from feature level 3 on, 32: there is order; 64: there is stale, and with it 2 says that a sweep is due at fields_due_ms;
+//!                       from feature level 14 on, 128: there is more_flags, which is never 0
+//!              more_flags  1: there is parents
+//!              state    of a string that lies apart length(8) chunk_bits(1), otherwise nothing; of a collection size(8), of a hash whose fields expire also expiring(8), of a list or sorted set also low(8) high(8), and of a sorted set runs(4) [parents(4)];
 //!                       of a stream also first(16) last(16) max_deleted(16) added(8) numbers(4) others(8); then [order] [stale]
 //!              order    of a hash numbered(4); of a sorted set the mark of each end, low first: count(1) and as many of length(1) place, the bound and then the outliers
 //!              stale    of a sorted set or stream rows(8), and during a sweep length(1) and the section and suffix at which it goes on
@@ -25,7 +27,7 @@
 //! | 2 hash | 1: xxh3_64(field)(8) field → flags(1) [expire_ms(8)] [number(4)] value, with flag 1 where there is expire_ms and 2 where there is number; 2: expire_ms(8) xxh3_64(field)(8) field → empty |
 //! | 3 list | 1: position(8) → element |
 //! | 4 set | 1: xxh3_64(member)(8) member → empty |
-//! | 5 sorted set | 1: xxh3_64(member)(8) member → score(8); 2: order(8) member → empty; 3: order(8) member → count(4), or nothing → count(4) |
+//! | 5 sorted set | 1: xxh3_64(member)(8) member → score(8); 2: order(8) member → empty; 3 and 4: a beginning of order(8) member, or nothing → count(4) |
 //! | 6 stream | 1: id(16) → flags(1)=0 count(4), then length(4) and bytes of each field and value |
 //! | its groups | 2: name → group(4) last(16) read(8) pending(8) low(16) |
 //! | their consumers | 3: group(4) name → consumer(4); 4: group(4) consumer(4) → seen_ms(8) active_ms(8) pending(8) name |
@@ -37,6 +39,7 @@
 //!   together.
 //! - `runs` is the number of records in section 3 of a sorted set. Each says how many members lie from its place in the order up to that of the next one; the first has
 //!   no place, and lies before all members. Few members have no runs.
+//! - `parents` is the number of records in section 4, and never 0. They count the members as runs do, in larger parts. Only large sets have them.
 //! - A hash numbers its new fields while it is small, so that it can show them in the order in which they came. `numbered` is the last number given.
 //! - [`EndMarks`] and [`Stale`] rows have pages of their own. Neither `size` nor `others` counts stale rows.
 //! - A field that has expired is invisible, and counts as one of `size` until it is removed. `expiring` is the number of fields with an expire time.
@@ -62,13 +65,13 @@ mod stale;
 mod streams;
 
 pub(crate) use keys::{
-    CLIENTS_BEGIN, CLIENTS_END, EXPIRING_BEGIN, EXPIRING_END, LIBRARIES_BEGIN, LIBRARIES_END, NAMED_BEGIN, NAMED_END, SCORED_BEGIN,
-    SCORED_END, SLOT_BYTES, chunk_key, expiring_key, name_of, named_key, order_of, place_of_run, position_key, run_key, scored_key,
-    shared_key, split_expiring_key, split_position_key, split_scored_key,
+    CLIENTS_BEGIN, CLIENTS_END, EXPIRING_BEGIN, EXPIRING_END, Height, LIBRARIES_BEGIN, LIBRARIES_END, NAMED_BEGIN, NAMED_END, PLACE_BYTES,
+    SCORED_BEGIN, SCORED_END, SLOT_BYTES, chunk_key, counter_key, expiring_key, name_of, named_key, order_of, place_of_counter,
+    position_key, scored_key, shared_key, split_expiring_key, split_position_key, split_scored_key,
 };
 pub use keys::{
-    DATABASES, Due, Keyspace, Prefix, SEGMENTS_END, database, describe_key, due_key, library_key, meta_key, place, segment_key,
-    split_due_key, split_segment_key, user_key,
+    DATABASES, Due, Keyspace, Prefix, SEGMENTS_END, database, describe_key, due_key, is_among_counters, library_key, meta_key, place,
+    segment_key, split_due_key, split_segment_key, user_key,
 };
 pub use marks::EndMarks;
 pub use packed::Packed;
@@ -91,6 +94,8 @@ const FLAG_FROZEN: u8 = 8;
 const FLAG_READ: u8 = 16;
 const FLAG_ORDER: u8 = 32;
 const FLAG_STALE: u8 = 64;
+const FLAG_MORE: u8 = 128;
+const MORE_FLAG_PARENTS: u8 = 1;
 const STRING: u8 = 1;
 
 /// What a Redis key holds: a meta record.
@@ -207,6 +212,8 @@ pub struct Collection {
     pub high: u64,
     /// How many runs count the members of a sorted set; 0 where none do, and in other collections.
     pub runs: u32,
+    /// Likewise of the parents, each of which covers many runs.
+    pub parents: u32,
     /// What is known of the fields of a hash that expire; none where none does.
     pub expiring: Option<Expiring>,
     /// What else is known of a stream; nothing but zeros in other collections.
@@ -239,6 +246,7 @@ impl Collection {
             low: 0,
             high: 0,
             runs: 0,
+            parents: 0,
             expiring: None,
             stream: StreamState::default(),
             numbered: 0,
@@ -256,7 +264,7 @@ impl Collection {
                 None => self.size,
             },
             Kind::List | Kind::Set => self.size,
-            Kind::SortedSet => self.size.saturating_mul(2).saturating_add(self.runs as u64),
+            Kind::SortedSet => self.size.saturating_mul(2).saturating_add(u64::from(self.runs) + u64::from(self.parents)),
             Kind::Stream => self.size.saturating_add(self.stream.others),
         };
         counted.saturating_add(self.stale.as_ref().map_or(0, |stale| stale.rows))
@@ -272,6 +280,9 @@ impl Collection {
         if self.kind == Kind::SortedSet {
             out.put_u32(self.runs);
         }
+        if self.parents > 0 {
+            out.put_u32(self.parents);
+        }
         if self.kind == Kind::Stream {
             self.stream.encode(out);
         }
@@ -284,7 +295,7 @@ impl Collection {
 
     fn flags(&self) -> u8 {
         let order = if self.numbered > 0 || self.marks.is_some() { FLAG_ORDER } else { 0 };
-        order | if self.stale.is_some() { FLAG_STALE } else { 0 }
+        order | if self.stale.is_some() { FLAG_STALE } else { 0 } | if self.parents > 0 { FLAG_MORE } else { 0 }
     }
 }
 
@@ -376,6 +387,9 @@ impl Record {
             | place;
         out.put_slice(&[VERSION, self.body.type_number(), flags]);
         out.put_u64(self.hlc.as_u64());
+        if flags & FLAG_MORE != 0 {
+            out.put_u8(MORE_FLAG_PARENTS);
+        }
         self.read_minute.into_iter().for_each(|minute| out.put_u32(minute));
         self.expire_ms.into_iter().chain(fields_due_ms).for_each(|time| out.put_u64(time));
         match self.body.payload() {
@@ -424,6 +438,7 @@ fn decode_body(head: &Head, mut rest: Bytes) -> Result<Body, &'static str> {
     let mut end = || if kind.has_ends() { rest.try_get_u64().map_err(|_| MALFORMED) } else { Ok(0) };
     let (low, high) = (end()?, end()?);
     let runs = if kind == Kind::SortedSet { rest.try_get_u32().map_err(|_| MALFORMED)? } else { 0 };
+    let parents = if head.flags & FLAG_MORE != 0 { rest.try_get_u32().ok().filter(|parents| *parents > 0).ok_or(MALFORMED)? } else { 0 };
     let stream = if kind == Kind::Stream { StreamState::decode(&mut rest).ok_or(MALFORMED)? } else { StreamState::default() };
     let (mut numbered, mut marks, mut stale) = (0, None, None);
     if head.flags & FLAG_ORDER != 0 && kind == Kind::Hash {
@@ -439,7 +454,7 @@ fn decode_body(head: &Head, mut rest: Bytes) -> Result<Body, &'static str> {
         Some(_) => return Err(MALFORMED),
         None => Elements::Here(Packed::decode(rest).ok_or("the elements of a collection are malformed")?),
     };
-    Ok(Body::Collection(Collection { kind, size, low, high, runs, expiring, stream, numbered, marks, stale, elements }))
+    Ok(Body::Collection(Collection { kind, size, low, high, runs, parents, expiring, stream, numbered, marks, stale, elements }))
 }
 
 /// What a scan reads of a record: all but its body, which may be large.
@@ -482,6 +497,7 @@ impl Head {
     /// The head, and where state and payload begin.
     fn parse(value: &[u8]) -> Result<(Head, usize), &'static str> {
         const SHORT: &str = "the record ends early";
+        const UNKNOWN_FLAGS: &str = "the record has flags that this build does not know";
         let mut rest = value;
         if rest.try_get_u8().map_err(|_| SHORT)? != VERSION {
             return Err("the record has a version that this build does not know");
@@ -494,17 +510,20 @@ impl Head {
         }
         let of_kind = match kind {
             Some(Kind::Hash) => FLAG_FIELDS_EXPIRE | FLAG_ORDER,
-            Some(Kind::SortedSet) => FLAG_ORDER | FLAG_STALE,
+            Some(Kind::SortedSet) => FLAG_ORDER | FLAG_STALE | FLAG_MORE,
             Some(Kind::Stream) => FLAG_STALE,
             Some(Kind::List | Kind::Set) | None => 0,
         };
         let of_sweep = if flags & FLAG_STALE == 0 { 0 } else { FLAG_FIELDS_EXPIRE };
         let known = FLAG_EXPIRES | FLAG_ID | FLAG_FROZEN | FLAG_READ | of_kind | of_sweep;
         if flags & !known != 0 || flags & (FLAG_ID | FLAG_FROZEN) == FLAG_ID | FLAG_FROZEN {
-            return Err("the record has flags that this build does not know");
+            return Err(UNKNOWN_FLAGS);
         }
         let hlc = Hlc::from_u64(rest.try_get_u64().map_err(|_| SHORT)?);
         let has = |flag: u8| flags & flag != 0;
+        if has(FLAG_MORE) && rest.try_get_u8().map_err(|_| SHORT)? != MORE_FLAG_PARENTS {
+            return Err(UNKNOWN_FLAGS);
+        }
         let read_minute = has(FLAG_READ).then(|| rest.try_get_u32()).transpose().map_err(|_| SHORT)?;
         let expire_ms = has(FLAG_EXPIRES).then(|| rest.try_get_u64()).transpose().map_err(|_| SHORT)?;
         let fields_due_ms = has(FLAG_FIELDS_EXPIRE).then(|| rest.try_get_u64()).transpose().map_err(|_| SHORT)?;

@@ -173,11 +173,11 @@ fn check_list(&Collection { low, high, .. }: &Collection, items: &Pairs<'_>) -> 
 }
 
 fn check_sorted_set(
-    &Collection { low, high, runs, size, ref marks, .. }: &Collection,
+    &Collection { low, high, runs, parents, size, ref marks, .. }: &Collection,
     members: &Pairs<'_>,
     elements: &Pairs<'_>,
 ) -> Verdict {
-    let (places, counts): (Vec<_>, _) = (section(elements, 2).into_iter().map(|(place, _)| place).collect(), section(elements, 3));
+    let places: Vec<_> = section(elements, 2).into_iter().map(|(place, _)| place).collect();
     let order = |score: u64| if score >> 63 == 0 { score | 1 << 63 } else { !score };
     let named: BTreeSet<_> = members.iter().map(|(key, score)| (order(number(score)), &key[8..])).collect();
     let is_named = |place: &&[u8]| named.contains(&(number(&place[..8]), &place[8..]));
@@ -187,13 +187,19 @@ fn check_sorted_set(
     require(!elements.iter().any(|(key, _)| is_in_gap(key)), "a member lies beyond its end marks")?;
     let ends = [places.first(), places.last()].map(|place| place.map(|place| number(&place[..8])));
     require(ends == [Some(low), Some(high)], "its ends are not its lowest and highest score")?;
-    require(counts.len() as u32 == runs && counts.first().is_none_or(|(first, _)| first.is_empty()), "its runs do not cover it")?;
+    check_counters(runs, &section(elements, 3), &places)?;
+    check_counters(parents, &section(elements, 4), &places)
+}
+
+fn check_counters(stated: u32, counters: &Pairs<'_>, places: &[&[u8]]) -> Verdict {
+    let is_covered = counters.len() as u32 == stated && counters.first().is_none_or(|(first, _)| first.is_empty());
+    require(is_covered, "its runs or parents do not cover it")?;
     let mut before = 0;
-    for (begin, count) in &counts {
-        require(places.partition_point(|place| place < begin) as u64 == before, "a run miscounts its members")?;
+    for (begin, count) in counters {
+        require(places.partition_point(|place| place < begin) as u64 == before, "a run or parent miscounts its members")?;
         before += number(count);
     }
-    require(runs == 0 || before == places.len() as u64, "the last run miscounts its members")
+    require(stated == 0 || before == places.len() as u64, "the last run or parent miscounts its members")
 }
 
 fn check_stream(Collection { stream, size, stale, .. }: &Collection, entries: &Pairs<'_>, elements: &Pairs<'_>) -> Verdict {

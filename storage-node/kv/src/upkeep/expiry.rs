@@ -148,6 +148,13 @@ pub fn remove_due(view: &mut View<'_>, work: Work) -> Result<Step, Failure> {
     Ok(Step { wanted: std::mem::take(&mut view.awaited), ..step })
 }
 
+/// The meta keys whose records a step would read first.
+pub fn keys_due(view: &View<'_>, work: &Work) -> Result<Vec<Bytes>, Failure> {
+    let tasks = find_tasks(view, work, &mut Budget { records: work.records_max, bytes: limits::DUE_BYTES_MAX }, &mut Step::default())?;
+    let key_of = |(_, task)| if let Task::Key(meta_key) | Task::Fields(meta_key) = task { Some(meta_key) } else { None };
+    Ok(tasks.into_iter().skip(work.share.nth).step_by(work.share.of).filter_map(key_of).collect())
+}
+
 /// The due entries that the budget allows, in order, each with its time.
 fn find_tasks(view: &View<'_>, work: &Work, left: &mut Budget, step: &mut Step) -> Result<Vec<(u64, Task)>, Failure> {
     let (now_ms, mut tasks, mut cost) = (view.now_ms(), Vec::new(), 0);

@@ -52,6 +52,8 @@ pub struct Facts {
     pub script_steps_max: u64,
     /// Ends scripts whose instructions are few and slow; none in simulations, where a run must repeat.
     pub script_clock: Option<CpuClock>,
+    /// Whether it runs beside a long write. A flush then fails with [`ReadError::Long`](crate::ReadError::Long), since it would take that write's staged rows.
+    pub is_overtaking: bool,
     /// Whether the command runs only to find out which records it reads.
     pub is_prefetch: bool,
     /// Who reads a value that lies apart and was last used before this time is to say so ([`Evaluation::used`]), in milliseconds since the Unix epoch; 0: nobody is.
@@ -73,6 +75,8 @@ pub struct Layout {
     pub edited_chunk_bits: u8,
     /// The most members of a run: a sorted set with more of them counts them by runs.
     pub run_members_max: u32,
+    /// Likewise of a parent, which spares a rank the runs that it covers.
+    pub parent_members_max: u32,
     /// Maximum size of a reply that is left to its retry mark, in bytes. Longer ones are [stored](crate::connection::long_replies).
     pub marked_reply_bytes_max: usize,
 }
@@ -85,6 +89,7 @@ impl Default for Layout {
             chunk_bits: 16,
             edited_chunk_bits: 14,
             run_members_max: 2_048,
+            parent_members_max: 128 * 2_048,
             marked_reply_bytes_max: 4 << 10,
         }
     }
@@ -111,6 +116,7 @@ impl Default for Facts {
             notifications: Notifications::NONE,
             script_steps_max: u64::MAX,
             script_clock: None,
+            is_overtaking: false,
             is_prefetch: false,
             unused_before_ms: 0,
             inline_unused_before_ms: 0,
@@ -128,6 +134,9 @@ pub struct Evaluation {
     /// Whether the reply took a key for expired that a leader with an older clock would still show. It may go out only after an entry
     /// with an HLC of at least this view's was applied.
     pub needs_tick: bool,
+    /// The last millisecond in which it would have read the same, if its keys stay as they are. None if time does not matter, and 0 if it has
+    /// counted all keys.
+    pub valid_until_ms: Option<u64>,
     /// Meta keys of values that had not been used for long, as [`Facts::unused_before_ms`] says; some of them, where they are many.
     pub used: Vec<Bytes>,
     /// Whether there was nothing for the command, and it may wait for something.

@@ -18,6 +18,9 @@ const DUE_END: &[u8] = &[0xff; 10];
 impl View<'_> {
     /// Removes every key of a database, or of all.
     pub fn flush(&mut self, database: Option<u8>) -> Result<(), Failure> {
+        if self.facts.is_overtaking {
+            return Err(ReadError::Long.into());
+        }
         database.into_iter().for_each(|database| self.select(database));
         if database.is_some() { self.clear_database() } else { self.clear() }?;
         self.note_flush(database, self.facts.slots)

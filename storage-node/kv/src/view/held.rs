@@ -127,6 +127,7 @@ impl<'a> View<'a> {
 
     /// The command has seen something that expires later.
     pub(super) fn note_future_expiry(&self, expire_ms: u64) {
+        self.valid_until_ms.set(Some(self.valid_until_ms.get().map_or(expire_ms, |until_ms| until_ms.min(expire_ms))));
         if let Some(reservation) = &self.access.reservation {
             reservation.first_expiry_ms.set(reservation.first_expiry_ms.get().min(expire_ms));
         }

@@ -28,7 +28,7 @@ impl View<'_> {
         let scan = if is_reversed { Read::scan_back } else { Read::scan };
         let (mut failed, mut saw_tick) = (None, false);
         let (now_ms, applied_ms) = (self.now_ms(), self.facts.applied.millis());
-        scan(&self.rows(), Family::Meta, from, to, &mut |encoded, value| match Head::decode(encoded, value) {
+        let scanned = scan(&self.rows(), Family::Meta, from, to, &mut |encoded, value| match Head::decode(encoded, value) {
             Ok(head) if head.is_expired_at(now_ms) => {
                 saw_tick |= !head.is_expired_at(applied_ms);
                 visit(encoded, None)
@@ -38,8 +38,10 @@ impl View<'_> {
                 failed = Some(error);
                 ControlFlow::Break(())
             }
-        })?;
+        });
+        // A page that ends among removed keys counts, too.
         self.needs_tick.set(self.needs_tick.get() | saw_tick);
+        scanned?;
         failed.map_or(Ok(()), |error| Err(error.into()))
     }
 }

@@ -156,16 +156,21 @@ impl Rows<'_> {
         if !is_reversed {
             left.reverse();
         }
-        scan_range(&self.local, scan.family, from, to, &mut |key, value| {
+        let scanned = scan_range(&self.local, scan.family, from, to, &mut |key, value| {
             while let Some((cold_key, cold_value)) = left.pop_if(|(cold_key, _)| (*cold_key < key) != is_reversed) {
                 scan.visit(cold_key, cold_value)?;
             }
             scan.visit(key, value)
-        })?;
-        while let Some((key, value)) = left.pop().filter(|_| !scan.has_stopped) {
+        });
+        let end = match &scanned {
+            Ok(()) => to,
+            Err(ReadError::Tombstones(end)) => end,
+            Err(_) => return scanned,
+        };
+        while let Some((key, value)) = left.pop().filter(|(key, _)| !scan.has_stopped && *key < end) {
             let _ = scan.visit(key, value);
         }
-        Ok(())
+        if scan.has_stopped { Ok(()) } else { scanned }
     }
 
     /// The slabs to fetch for a scan that lacks its next one: as many rows again as it has visited. So a long scan needs few round trips.

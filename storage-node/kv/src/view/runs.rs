@@ -1,37 +1,34 @@
-//! Runs: the order of a large sorted set in parts whose members are counted, so that nobody walks over a million members to learn the place of one.
+//! Keeps the runs and parents of the [rank tree](super::ranks) in line with the members of a sorted set.
 //!
-//! ```text
-//! members   a b c d e f g h i j k l m n
-//! runs     │4      │5        │5          a run ends where the next one begins, and the first begins before everything
-//! ```
-//!
-//! A run keeps its place when the member there goes. Commands change members first; [`View::put_members`] then settles which runs these changes are in, cuts
-//! the runs that have too many members, and joins those that have few with a neighbour.
+//! A counter keeps its place when the member there goes. Commands change members first. [`View::put_members`] then settles which counters these
+//! changes are in, cuts those that have too many members, and joins those that have few with a neighbour.
 
-use super::{Members, View, sorted_sets::corrupt};
+use super::{
+    Members, View,
+    ranks::{Counter, behind},
+    sorted_sets::corrupt,
+};
 use crate::{
     Failure, Span,
-    format::record::{Elements, Kind, SCORED_BEGIN, SCORED_END, order_of, place_of_run, run_key, split_scored_key},
+    format::record::{Elements, Height, Kind, SCORED_BEGIN, SCORED_END, counter_key, order_of, split_scored_key},
+    limits,
 };
 use bytes::Bytes;
 use std::ops::ControlFlow;
-use strata_base::FeatureLevel;
+use strata_base::{
+    FeatureLevel,
+    planted::{Mistake, planted},
+};
 
 /// What was done to a sorted set, and its record does not say yet.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Unsettled {
-    /// The places where members came (`true`) or went, if runs count them.
+    /// The places where members came (`true`) or went, if the set has counters.
     changes: Vec<(Vec<u8>, bool)>,
     /// Whether a member with the lowest score went, so that the next look may begin later.
     is_low_gone: bool,
     /// Likewise of the highest.
     is_high_gone: bool,
-}
-
-struct Run {
-    /// The place in the order of scores where it begins.
-    begin: Vec<u8>,
-    members: u64,
 }
 
 impl Members {
@@ -44,69 +41,21 @@ impl Members {
             self.state.marks.iter_mut().for_each(|marks| marks.note_added(&place));
             self.state.marks.take_if(|marks| marks.is_empty());
         }
-        if self.state.runs > 0 {
+        if self.state.runs > 0 || self.state.parents > 0 {
             self.unsettled.changes.push((place, has_come));
         }
+    }
+
+    fn counters_mut(&mut self, height: Height) -> &mut u32 {
+        if height == Height::Run { &mut self.state.runs } else { &mut self.state.parents }
     }
 }
 
 impl View<'_> {
-    /// The number of members of a span. It walks over those of two runs at most.
-    pub fn count_span(&self, set: &Members, span: &Span) -> Result<u64, Failure> {
-        // The run in which the span begins counts members before it, too, and the last one also those behind it.
-        let (mut first, mut last, mut between) = (None, None, 0);
-        self.scan_runs(set, (&span.from, &span.to), false, &mut |run| {
-            first.get_or_insert_with(|| run.begin.clone());
-            between += last.replace(run).map_or(0, |run: Run| run.members);
-            ControlFlow::Continue(())
-        })?;
-        let Some((first, last)) = first.zip(last) else { return self.walk(set, &span.from, &span.to) };
-        Ok(self.walk(set, &span.from, &first)? + between + self.walk(set, &last.begin, &span.to)?)
-    }
-
-    /// Visits the members of a sorted set from one on, given how many lie before it, until the visitor breaks. Everything is counted and visited in reverse order
-    /// where that is wanted.
-    pub fn scan_from_place(
-        &self,
-        set: &Members,
-        place: u64,
-        is_reversed: bool,
-        visit: &mut super::MemberVisitor<'_>,
-    ) -> Result<(), Failure> {
-        if place >= set.len() {
-            return Ok(());
-        }
-        let (mut span, mut left) = (Span::all(), place);
-        if place > 0 {
-            self.scan_runs(set, (SCORED_BEGIN, SCORED_END), is_reversed, &mut |run| {
-                let is_there = run.members > left;
-                match (is_reversed, is_there) {
-                    (false, true) => span.from = run.begin,
-                    // In reverse order the next run ends where this one begins.
-                    (true, false) => span.to = run.begin,
-                    _ => {}
-                }
-                if is_there {
-                    return ControlFlow::Break(());
-                }
-                left -= run.members;
-                ControlFlow::Continue(())
-            })?;
-        }
-        self.scan_span(set, &span, is_reversed, &mut |member, score| {
-            if left == 0 {
-                return visit(member, score);
-            }
-            left -= 1;
-            ControlFlow::Continue(())
-        })
-    }
-
-    /// Brings ends and runs of a sorted set in line with what was done to it; none where they are.
+    /// Brings ends and counters of a sorted set in line with what was done to it; none where they are.
     pub(super) fn settle(&mut self, members: &Members) -> Result<Option<Members>, Failure> {
-        let Members { state, unsettled, .. } = members;
-        let lacks_runs = state.kind == Kind::SortedSet && state.runs == 0 && state.size > self.run_members_max();
-        if !lacks_runs && unsettled.changes.is_empty() && !unsettled.is_low_gone && !unsettled.is_high_gone {
+        let (unsettled, lacks_counters) = (&members.unsettled, Height::ALL.into_iter().any(|height| self.lacks(members, height)));
+        if !lacks_counters && unsettled.changes.is_empty() && !unsettled.is_low_gone && !unsettled.is_high_gone {
             return Ok(None);
         }
         let mut set = members.clone();
@@ -114,16 +63,27 @@ impl View<'_> {
         for is_high in [(is_low_gone, false), (is_high_gone, true)].into_iter().filter_map(|(is_gone, end)| is_gone.then_some(end)) {
             self.settle_end(&mut set, is_high)?;
         }
-        if lacks_runs {
-            set.state.runs = 1;
-            let all = Run { begin: SCORED_BEGIN.to_vec(), members: set.len() };
-            self.cut_run(&mut set, all)?;
-        }
         changes.sort_unstable();
-        for begin in self.count_changes(&mut set, &changes)? {
-            self.fit_run(&mut set, &begin)?;
+        // Parents are cut by their runs, so those come first.
+        for height in Height::ALL {
+            if self.lacks(&set, height) {
+                *set.counters_mut(height) = 1;
+                let all = Counter { begin: SCORED_BEGIN.to_vec(), members: set.len() };
+                self.cut_counter(&mut set, height, all)?;
+            } else if set.counters(height) > 0 {
+                for begin in self.count_changes(&mut set, height, &changes)? {
+                    self.fit_counter(&mut set, height, &begin)?;
+                }
+            }
         }
         Ok(Some(set))
+    }
+
+    /// Whether a collection is to get counters of a height. Those that it has are kept at any feature level.
+    fn lacks(&self, set: &Members, height: Height) -> bool {
+        let may_have = set.kind() == Kind::SortedSet && (height == Height::Run || self.level() >= FeatureLevel::RANK_TREE);
+        // The first parent may keep nearly all members for a while, and has four bytes to count them.
+        may_have && set.counters(height) == 0 && (self.members_max(height) + 1..u64::from(u32::MAX / 2)).contains(&set.len())
     }
 
     /// Finds the lowest member, or the highest, so that the next look begins there.
@@ -143,35 +103,42 @@ impl View<'_> {
         Ok(())
     }
 
-    /// Removes a span of `count` members from the order of scores by one range, and corrects the runs. Their names are the caller's to see to.
+    /// Removes a span of `count` members from the order of scores by one range, and corrects the counters. Their names are the caller's to see to.
     pub(super) fn remove_places(&mut self, set: &mut Members, span: &Span, count: u64) -> Result<(), Failure> {
         let (first, end) = set.ends();
         (set.unsettled.is_low_gone, set.unsettled.is_high_gone) =
             (self.is_first(set, &span.from, false)?, self.is_first(set, &span.to, true)?);
-        let edges =
-            self.first_run(set, (SCORED_BEGIN, &behind(&span.from)), true)?.zip(self.first_run(set, (SCORED_BEGIN, &span.to), true)?);
-        let mut changed = Vec::new();
-        match edges {
-            None => {}
-            Some((only, last)) if only.begin == last.begin => changed.push(Run { members: only.members - count, ..only }),
-            Some((first, last)) => {
-                let (kept, removed) = (self.walk(set, &first.begin, &span.from)?, self.walk(set, &last.begin, &span.to)?);
-                let (from, mut between) = (behind(&first.begin), 0);
-                self.scan_runs(set, (&from, &last.begin), false, &mut |_| {
-                    between += 1;
-                    ControlFlow::Continue(())
-                })?;
-                set.state.runs -= between;
-                if between > 0 {
-                    self.remove_range(set, &run_key(&from), &run_key(&last.begin))?;
-                }
-                changed.extend([Run { members: kept, ..first }, Run { members: last.members - removed, ..last }]);
-            }
-        }
+        // Each height is counted by the one below, which must still be whole.
+        let parents = self.remove_counters_within(set, Height::Parent, span, count)?;
+        let runs = self.remove_counters_within(set, Height::Run, span, count)?;
         self.remove_range(set, span.from.as_slice().max(&first), span.to.as_slice().min(&end))?;
         set.state.size -= count;
-        changed.iter().try_for_each(|run| self.put_run(set, run))?;
-        changed.iter().try_for_each(|run| self.fit_run(set, &run.begin))
+        for (height, edges) in [(Height::Run, runs), (Height::Parent, parents)] {
+            edges.iter().try_for_each(|counter| self.put_counter(set, height, counter))?;
+            edges.iter().try_for_each(|counter| self.fit_counter(set, height, &counter.begin))?;
+        }
+        Ok(())
+    }
+
+    /// Removes the counters that lie within a span of `count` members. Returns those at its edges, as they will be without these members.
+    fn remove_counters_within(&mut self, set: &mut Members, height: Height, span: &Span, count: u64) -> Result<Vec<Counter>, Failure> {
+        let edges = self.counter_at(set, height, &span.from)?.zip(self.first_counter(set, height, (SCORED_BEGIN, &span.to), true)?);
+        let Some((first, last)) = edges else { return Ok(Vec::new()) };
+        if first.begin == last.begin {
+            return Ok(vec![Counter { members: first.members - count, ..first }]);
+        }
+        let kept = self.count_between(set, height.below(), (&first.begin, &span.from))?;
+        let removed = self.count_between(set, height.below(), (&last.begin, &span.to))?;
+        let (from, mut between) = (behind(&first.begin), 0);
+        self.scan_counters(set, height, (&from, &last.begin), false, &mut |_| {
+            between += 1;
+            ControlFlow::Continue(())
+        })?;
+        *set.counters_mut(height) -= between;
+        if between > 0 {
+            self.remove_range(set, &counter_key(height, &from), &counter_key(height, &last.begin))?;
+        }
+        Ok(vec![Counter { members: kept, ..first }, Counter { members: last.members - removed, ..last }])
     }
 
     /// Whether no member lies before a place, or none at it or behind it.
@@ -184,129 +151,120 @@ impl View<'_> {
         Ok(is_first)
     }
 
-    /// Adds changes, which are in order, to the members of their runs. Returns where those runs begin that have too many now, or few.
-    fn count_changes(&mut self, set: &mut Members, mut changes: &[(Vec<u8>, bool)]) -> Result<Vec<Vec<u8>>, Failure> {
-        let (few, many) = (self.run_members_max() / 4, self.run_members_max());
+    /// Adds changes, which are in order, to their counters. Returns where those begin that have too many members now, or few.
+    fn count_changes(&mut self, set: &mut Members, height: Height, mut changes: &[(Vec<u8>, bool)]) -> Result<Vec<Vec<u8>>, Failure> {
+        let (few, many) = (self.members_max(height) / 4, self.members_max(height));
         let mut unfit = Vec::new();
-        while let [(place, _), rest @ ..] = changes {
-            let run = self.first_run(set, (SCORED_BEGIN, &behind(place)), true)?.ok_or_else(|| corrupt(place))?;
-            let next = if rest.is_empty() { None } else { self.first_run(set, (&behind(&run.begin), SCORED_END), false)? };
-            let inside = changes.partition_point(|(place, _)| next.as_ref().is_none_or(|next| *place < next.begin));
-            let (of_run, others) = changes.split_at(inside);
-            let come = of_run.iter().filter(|(_, has_come)| *has_come).count() as u64;
-            let gone = of_run.len() as u64 - come;
-            let members = (run.members + come).checked_sub(gone).ok_or_else(|| corrupt(place))?;
-            self.put_run(set, &Run { begin: run.begin.clone(), members })?;
-            if !(few + 1..=many).contains(&members) {
-                unfit.push(run.begin);
+        // From the last one down, so that nobody has to look up where a counter ends.
+        while let Some((place, _)) = changes.last() {
+            let counter = self.counter_at(set, height, place)?.ok_or_else(|| corrupt(place))?;
+            let (earlier, inside) = changes.split_at(changes.partition_point(|(place, _)| *place < counter.begin));
+            let come = inside.iter().filter(|(_, has_come)| *has_come).count() as u64;
+            let members = (counter.members + come).checked_sub(inside.len() as u64 - come).ok_or_else(|| corrupt(place))?;
+            let is_skipped = height == Height::Parent && members > counter.members && planted(Mistake::ParentSkipped);
+            if members != counter.members && !is_skipped {
+                self.put_counter(set, height, &Counter { begin: counter.begin.clone(), members })?;
             }
-            changes = others;
+            if !(few + 1..=many).contains(&members) {
+                unfit.push(counter.begin);
+            }
+            changes = earlier;
         }
+        unfit.reverse();
         Ok(unfit)
     }
 
-    /// Cuts a run that has too many members, or joins one that has few with its neighbours, as long as they have not many together.
-    fn fit_run(&mut self, set: &mut Members, begin: &[u8]) -> Result<(), Failure> {
+    /// Cuts a counter that has too many members, or joins one that has few with its neighbours, as long as they have not many together.
+    fn fit_counter(&mut self, set: &mut Members, height: Height, begin: &[u8]) -> Result<(), Failure> {
         // It may have been joined with the one before it.
-        let Some(mut run) = self.first_run(set, (begin, &behind(begin)), false)? else { return Ok(()) };
-        let max = self.run_members_max();
-        if run.members > max {
-            return self.cut_run(set, run);
+        let Some(mut counter) = self.first_counter(set, height, (begin, &behind(begin)), false)? else { return Ok(()) };
+        let max = self.members_max(height);
+        if counter.members > max {
+            return self.cut_counter(set, height, counter);
         }
-        while run.members <= max / 4 {
-            let next = self.first_run(set, (&behind(&run.begin), SCORED_END), false)?;
-            let (kept, joined) = match next.filter(|next| next.members + run.members <= max / 2) {
-                Some(next) => (run, next),
-                None => match self.first_run(set, (SCORED_BEGIN, &run.begin), true)? {
-                    Some(before) if before.members + run.members <= max / 2 => (before, run),
+        while counter.members <= max / 4 {
+            let next = self.first_counter(set, height, (&behind(&counter.begin), SCORED_END), false)?;
+            let (kept, joined) = match next.filter(|next| next.members + counter.members <= max / 2) {
+                Some(next) => (counter, next),
+                None => match self.first_counter(set, height, (SCORED_BEGIN, &counter.begin), true)? {
+                    Some(before) if before.members + counter.members <= max / 2 => (before, counter),
                     _ => break,
                 },
             };
-            self.remove_run(set, &joined.begin)?;
-            run = Run { members: kept.members + joined.members, ..kept };
-            self.put_run(set, &run)?;
+            self.remove_counter(set, height, &joined.begin)?;
+            counter = Counter { members: kept.members + joined.members, ..kept };
+            self.put_counter(set, height, &counter)?;
         }
-        // Few members need no runs.
-        if set.state.runs == 1 && set.len() <= max / 4 { self.remove_run(set, SCORED_BEGIN) } else { Ok(()) }
+        // Few members need no counter.
+        let is_needless = set.counters(height) == 1 && set.len() <= max / 4 && !(height == Height::Parent && planted(Mistake::ParentLeft));
+        if is_needless { self.remove_counter(set, height, SCORED_BEGIN) } else { Ok(()) }
     }
 
-    /// Cuts a run into several, each half as long as one may be, or somewhat more.
-    fn cut_run(&mut self, set: &mut Members, run: Run) -> Result<(), Failure> {
-        let half = (self.run_members_max() / 2).max(1);
-        let parts = (run.members / half).max(1);
-        let members_each = run.members.div_ceil(parts);
-        let end = self.first_run(set, (&behind(&run.begin), SCORED_END), false)?.map_or(SCORED_END.to_vec(), |next| next.begin);
-        let mut runs = vec![Run { begin: run.begin.clone(), members: 0 }];
-        let mut before = Vec::new();
-        self.scan_places_between(set, (&run.begin, &end), false, &mut |place, _| {
+    /// Cuts a counter into several, each half as large as one may be, or somewhat more.
+    fn cut_counter(&mut self, set: &mut Members, height: Height, whole: Counter) -> Result<(), Failure> {
+        let half = (self.members_max(height) / 2).max(1);
+        let members_each = whole.members.div_ceil((whole.members / half).max(1));
+        let next = self.first_counter(set, height, (&behind(&whole.begin), SCORED_END), false)?;
+        let end = next.as_ref().map_or(SCORED_END, |next| &next.begin);
+        let parts = match height {
+            Height::Run => self.runs_between(set, (&whole.begin, end), members_each)?,
+            Height::Parent => self.parents_of(set, &whole, end, members_each)?,
+        };
+        *set.counters_mut(height) += parts.len() as u32 - 1;
+        parts.iter().try_for_each(|part| self.put_counter(set, height, part))
+    }
+
+    /// Divides the members between two places into runs.
+    fn runs_between(&self, set: &Members, (from, to): (&[u8], &[u8]), members_each: u64) -> Result<Vec<Counter>, Failure> {
+        let (mut runs, mut before) = (vec![Counter { begin: from.to_vec(), members: 0 }], Vec::new());
+        self.scan_places_between(set, (from, to), false, &mut |place, _| {
             match runs.last_mut().filter(|last| last.members < members_each) {
                 Some(last) => last.members += 1,
-                None => runs.push(Run { begin: separator(&before, place).to_vec(), members: 1 }),
+                None => runs.push(Counter { begin: separator(&before, place).to_vec(), members: 1 }),
             }
             if runs.last().is_some_and(|last| last.members == members_each) {
                 before = place.to_vec();
             }
             ControlFlow::Continue(())
         })?;
-        set.state.runs += runs.len() as u32 - 1;
-        runs.iter().try_for_each(|run| self.put_run(set, run))
+        Ok(runs)
     }
 
-    fn put_run(&mut self, set: &mut Members, run: &Run) -> Result<(), Failure> {
-        let members = u32::try_from(run.members).unwrap_or(u32::MAX);
-        self.put_element(set, &run_key(&run.begin), Bytes::copy_from_slice(&members.to_be_bytes()))
-    }
-
-    fn remove_run(&mut self, set: &mut Members, begin: &[u8]) -> Result<(), Failure> {
-        set.state.runs -= 1;
-        self.remove_element(set, &run_key(begin))
-    }
-
-    /// The first run that begins between two places, or the last one.
-    fn first_run(&self, set: &Members, between: (&[u8], &[u8]), is_last: bool) -> Result<Option<Run>, Failure> {
-        let mut found = None;
-        self.scan_runs(set, between, is_last, &mut |run| {
-            found = Some(run);
-            ControlFlow::Break(())
+    /// Divides a parent that ends at `end` where runs begin. In a stored set it reads [`limits::CUT_RUNS_MAX`] runs at most: the last part
+    /// has all the rest, and the next write to that part goes on.
+    fn parents_of(&self, set: &Members, whole: &Counter, end: &[u8], members_each: u64) -> Result<Vec<Counter>, Failure> {
+        let mut runs = Vec::new();
+        self.scan_counters(set, Height::Run, (&behind(&whole.begin), end), false, &mut |run| {
+            runs.push(run);
+            if set.is_new || runs.len() < limits::CUT_RUNS_MAX { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
-        Ok(found)
-    }
-
-    /// Visits the runs that begin between two places, in order or in reverse order, until the visitor breaks.
-    fn scan_runs(
-        &self,
-        set: &Members,
-        (from, to): (&[u8], &[u8]),
-        is_reversed: bool,
-        visit: &mut dyn FnMut(Run) -> ControlFlow<()>,
-    ) -> Result<(), Failure> {
-        if set.state.runs == 0 {
-            return Ok(());
-        }
-        let (from, to, mut failed) = (run_key(from), run_key(to), None);
-        let visit = &mut |key: &[u8], members: &[u8]| match members.try_into() {
-            Ok(members) => visit(Run { begin: place_of_run(key), members: u32::from_be_bytes(members).into() }),
-            Err(_) => {
-                failed = Some(corrupt(key));
-                ControlFlow::Break(())
+        let members = runs.first().map_or(Ok(0), |run| self.count_between(set, Some(Height::Run), (&whole.begin, &run.begin)))?;
+        let (mut parents, mut last) = (Vec::new(), Counter { begin: whole.begin.clone(), members });
+        for run in runs {
+            if last.members < members_each {
+                last.members += run.members;
+            } else {
+                parents.push(std::mem::replace(&mut last, run));
             }
-        };
-        if is_reversed { self.scan_elements_back(set, &from, &to, visit) } else { self.scan_elements(set, &from, &to, visit) }?;
-        failed.map_or(Ok(()), |error| Err(error.into()))
+        }
+        let members = whole.members.checked_sub(parents.iter().map(|parent| parent.members).sum()).ok_or_else(|| corrupt(&whole.begin))?;
+        parents.push(Counter { members, ..last });
+        Ok(parents)
     }
 
-    /// The number of members between two places, one by one.
-    fn walk(&self, set: &Members, from: &[u8], to: &[u8]) -> Result<u64, Failure> {
-        let mut count = 0;
-        self.scan_places_between(set, (from, to), false, &mut |_, _| {
-            count += 1;
-            ControlFlow::Continue(())
-        })?;
-        Ok(count)
+    fn put_counter(&mut self, set: &mut Members, height: Height, counter: &Counter) -> Result<(), Failure> {
+        let members = u32::try_from(counter.members).unwrap_or(u32::MAX);
+        self.put_element(set, &counter_key(height, &counter.begin), Bytes::copy_from_slice(&members.to_be_bytes()))
     }
 
-    fn run_members_max(&self) -> u64 {
-        self.facts.layout.run_members_max.into()
+    fn remove_counter(&mut self, set: &mut Members, height: Height, begin: &[u8]) -> Result<(), Failure> {
+        *set.counters_mut(height) -= 1;
+        self.remove_element(set, &counter_key(height, begin))
+    }
+
+    fn members_max(&self, height: Height) -> u64 {
+        let layout = self.facts.layout;
+        if height == Height::Run { layout.run_members_max } else { layout.parent_members_max }.into()
     }
 }
 
@@ -314,9 +272,4 @@ impl View<'_> {
 fn separator<'a>(before: &[u8], place: &'a [u8]) -> &'a [u8] {
     let common = before.iter().zip(place).take_while(|(one, other)| one == other).count();
     &place[..place.len().min(common + 1)]
-}
-
-/// The place right behind one.
-fn behind(place: &[u8]) -> Vec<u8> {
-    [place, &[0]].concat()
 }

@@ -98,12 +98,15 @@ impl View<'_> {
         Ok((lock_key, lock))
     }
 
-    /// Reads what a write to this key reads first: its record or summary, and its lock if there may be one.
-    pub fn prefetch(&mut self, meta_key: &[u8]) -> Result<(), Failure> {
-        match self.rows().get(Family::Meta, meta_key) {
-            Ok(_) | Err(ReadError::Frozen(_)) => self.is_locked(meta_key).map(drop),
-            Err(error) => Err(error.into()),
-        }
+    /// Reads what a write to this key reads first: its record or summary, and its lock if there may be one. Returns whether there is no more
+    /// to the key: it is absent, or has its value in a record on the volume.
+    pub fn prefetch(&mut self, meta_key: &[u8]) -> Result<bool, Failure> {
+        let is_all = match self.rows().get(Family::Meta, meta_key) {
+            Ok(value) => value.is_none_or(|value| record::Head::decode(meta_key, &value).is_ok_and(|head| head.payload.is_none())),
+            Err(ReadError::Frozen(_)) => false,
+            Err(error) => return Err(error.into()),
+        };
+        self.is_locked(meta_key).map(|_| is_all)
     }
 
     /// Refuses a client's write to a key whose lock it does not hold.

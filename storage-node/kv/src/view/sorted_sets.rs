@@ -237,6 +237,10 @@ impl View<'_> {
         let gaps = set.state.marks.as_ref().map(|marks| marks.gaps()).unwrap_or_default();
         let parts = ranges::without((from, to), gaps.iter().map(|(from, to)| (&from[..], &to[..])));
         ranges::scan_parts(parts, is_reversed, visit, |from, to, visit| {
+            // An outlier is one place, and a lookup costs far less than a seek.
+            if to.strip_prefix(from) == Some(&[0]) {
+                return self.element(set, from).map(|value| value.into_iter().for_each(|value| _ = visit(from, &value)));
+            }
             if is_reversed { self.scan_elements_back(set, from, to, visit) } else { self.scan_elements(set, from, to, visit) }
         })
     }

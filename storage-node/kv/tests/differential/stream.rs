@@ -36,6 +36,7 @@ impl Random {
                 chunk_bits: 1 + self.below(6) as u8,
                 edited_chunk_bits: 1 + self.below(4) as u8,
                 run_members_max: few(self, 9) as u32,
+                parent_members_max: few(self, 40) as u32,
                 ..Layout::default()
             },
         }

@@ -6,7 +6,7 @@ use super::{
     lifecycle::{damage, divergence, recovery, repair, split},
     raft::memory,
     status::quota,
-    write::{expiry::expiry_steps_per_shard, holds, trim},
+    write::{expiry::ExpiryLoad, holds, trim},
 };
 use crate::limits;
 use strata_base::ShardId;
@@ -48,7 +48,7 @@ impl<T> ShardTurn<'_, T> {
         let may_campaign = self.cx.node.clock.may_lead(self.cx.env.now) && !self.cx.node.is_leaving;
         let gives_way = !may_campaign || self.cx.node.is_evicted(self.cx.env.now) || !self.cx.node.clock.is_wall_right(self.cx.env.now);
         self.measure_log();
-        let expiry_steps = expiry_steps_per_shard(self.replicas.values().map(Box::as_ref));
+        let expiry_load = ExpiryLoad::of(self.replicas.values().map(Box::as_ref));
         let shards: Vec<ShardId> = self.replicas.keys().copied().collect();
         for shard in shards {
             let Some(replica) = self.replicas.get_mut(&shard) else { continue };
@@ -89,7 +89,7 @@ impl<T> ShardTurn<'_, T> {
             }
             damage::reopen_if_room(replica, &mut self.cx);
             note_caught_up(replica);
-            replica.tick_expiry(&self.cx, expiry_steps);
+            replica.tick_expiry(&self.cx, expiry_load);
             if replica.raft.is_removed() && !replica.recovery.is_diverged {
                 self.remove_replica(shard);
             }

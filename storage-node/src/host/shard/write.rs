@@ -17,13 +17,18 @@ pub(super) mod role;
 pub(super) mod thaw;
 pub(super) mod trim;
 
+use crate::limits;
 use blocking::Waiting;
 use durability::DurabilityState;
 use expiry::Expiry;
 use holds::HoldState;
 use invalidation::Changes;
 use marks::Marks;
-use offload::{Offloaded, Pause, staging::Staged};
+use offload::{
+    Offloaded, Pause,
+    overtaking::{HeldBack, SlowKinds},
+    staging::Staged,
+};
 use prefetch::Prefetches;
 use queue::{Pending, Queued, size};
 use std::collections::{BTreeMap, VecDeque};
@@ -31,11 +36,14 @@ use strata_base::{
     Hlc,
     planted::{Mistake, planted},
 };
-use strata_engine::tablet::TabletChange;
+use strata_engine::tablet::{ScanCache, TabletChange};
 use strata_kv::{
     Overlay,
     connection::watches::Tickets,
-    format::{cold::Wanted, record::Stub},
+    format::{
+        cold::Wanted,
+        record::{self, Stub},
+    },
     upkeep::tiering::Pins,
 };
 use strata_raft_group::Place;
@@ -61,8 +69,10 @@ pub(super) struct WriteState<T> {
     /// Nothing is evaluated until what is proposed is applied and the overlay can be cleared: a round was refused after its evaluation, or the next in the
     /// queue is a long read, which sees the tablet alone.
     must_drain: bool,
-    /// What the queue waits for, if a write is evaluated aside.
+    /// The write that is evaluated aside.
     offloaded: Option<Offloaded>,
+    held_back: HeldBack<T>,
+    slow_kinds: SlowKinds,
     pause: Pause,
     /// That write, once it is evaluated, if it takes several entries.
     staged: Option<Box<Staged<T>>>,
@@ -74,6 +84,8 @@ pub(super) struct WriteState<T> {
     pub(super) changes: Changes<T>,
     /// Records that were not in memory, for its queue and its upkeep steps. Empty unless it leads.
     prefetches: Prefetches,
+    /// The counters of large sorted sets, as far as its commands have searched them. Empty unless it leads.
+    counters: ScanCache,
     expiry: Expiry,
     trim: Trim,
     /// The tick in which the stream state or the holds last could not be read. Every turn asks for them, but the disk is read once a tick.
@@ -103,12 +115,15 @@ impl<T> WriteState<T> {
             last_place: None,
             must_drain: false,
             offloaded: None,
+            held_back: HeldBack::default(),
+            slow_kinds: SlowKinds::default(),
             pause: Pause::default(),
             staged: None,
             tickets: Tickets::default(),
             holds: HoldState::default(),
             changes: Changes::default(),
             prefetches: Prefetches::default(),
+            counters: ScanCache::new(record::is_among_counters, limits::COUNTER_CACHE_BYTES_MAX),
             expiry: Expiry::default(),
             trim: Trim::After(0),
             unreadable_tick: None,
@@ -125,6 +140,7 @@ impl<T> WriteState<T> {
 
     /// Puts a command at the end of the queue.
     pub(super) fn push(&mut self, queued: Queued<T>) {
+        self.expiry.note_command();
         self.queue_bytes += size(&queued);
         self.queue.push_back(queued);
     }
@@ -139,6 +155,7 @@ impl<T> WriteState<T> {
     pub(super) fn begin_after(&mut self, applied: Hlc) {
         self.raise_hlc(applied);
         self.marks = Marks::after(applied);
+        self.counters.clear();
     }
 
     /// No later command gets an HLC up to this one. Returns the highest that is taken.
@@ -150,6 +167,9 @@ impl<T> WriteState<T> {
     /// These changes are about to be written to the tablet.
     pub(super) fn observe(&mut self, changes: &[TabletChange]) {
         self.prefetches.apply(changes);
+        if !planted(Mistake::CountersStale) {
+            self.counters.apply(changes);
+        }
         self.expiry.apply(changes);
         self.stream.apply(changes);
     }
@@ -162,6 +182,7 @@ impl<T> WriteState<T> {
         self.holds.unload();
         (self.tickets, self.holds, self.prefetches, self.stream) = Default::default();
         (self.last_place, self.must_drain, self.offloaded) = (None, false, None);
+        self.counters.clear();
         self.expiry.rewind();
         self.thaws.clear();
         self.thaws_ahead.clear();
@@ -211,11 +232,12 @@ impl<T> WriteState<T> {
         self.overlay.bytes()
     }
 
-    /// Bounds the retry marks, the changed keys and the holds by this size each.
+    /// Bounds the retry marks, the changed keys, the holds and the cached counters by this size each.
     pub(super) fn set_memory_share(&mut self, bytes: usize) {
         self.marks.set_memory_share(bytes);
         self.changes.trim(bytes);
         self.holds.set_memory_share(bytes);
+        self.counters.set_limit(bytes.min(limits::COUNTER_CACHE_BYTES_MAX));
     }
 
     /// The memory that changes with each round.
@@ -225,7 +247,7 @@ impl<T> WriteState<T> {
 
     /// The memory that stays for many rounds.
     pub(super) fn lasting_bytes(&self) -> usize {
-        self.marks.bytes() + self.changes.bytes()
+        self.marks.bytes() + self.changes.bytes() + self.counters.bytes()
     }
 
     pub(super) fn proposed_hlc(&self) -> Hlc {

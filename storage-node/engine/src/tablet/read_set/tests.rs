@@ -129,3 +129,49 @@ fn an_error_of_the_disk_reaches_whoever_repeats_the_read() {
         assert!(error.to_string().contains("Corruption"), "{error}");
     }
 }
+
+#[test]
+fn a_batched_lookup_copies_records_and_absences() {
+    let tablet = MemoryTablet::default();
+    tablet.write(vec![TabletChange::Put(TabletFamily::Meta, "b".into(), "value".into())]).expect("memory takes it");
+    let snapshot = tablet.snapshot();
+    let recorder = Recorder::new(&*snapshot, 1);
+    recorder.copy_records(["c", "b", "c"].map(Bytes::from).to_vec());
+    recorder.copy_records(vec!["beyond the limit".into()]);
+    let read_set = recorder.finish();
+    let found = ["b", "c", "beyond the limit"].map(|key| read_set.over(Box::new(NothingCached)).get(TabletFamily::Meta, key.as_bytes()));
+    assert_eq!(found, [Ok(Some("value".into())), Ok(None), Err(EngineError::NotInMemory)]);
+}
+
+fn is_cached(first: &[u8], last: &[u8]) -> bool {
+    [first, last].iter().all(|key| (2..10).contains(&key[0]))
+}
+
+#[test]
+fn a_scan_cache_equals_the_tablet_and_keeps_to_its_limit() {
+    for seed in 0..300 {
+        let (mut rng, tablet) = (Rng::with_seed(seed), MemoryTablet::default());
+        let bytes_max = rng.usize(..6_000);
+        let mut cache = ScanCache::new(is_cached, bytes_max);
+        for _ in 0..40 {
+            cache.apply(&write_randomly(&tablet, rng.usize(..6), &mut rng));
+            let query = Query::random(&mut rng);
+            assert_eq!(query.run(&cache.over(tablet.snapshot())), query.run(&*tablet.snapshot()), "seed {seed}: {query:?}");
+            assert!(cache.bytes() <= bytes_max);
+        }
+    }
+}
+
+#[test]
+fn a_cached_scan_is_repeated_without_the_tablet_after_writes() {
+    let (tablet, mut cache) = (MemoryTablet::default(), ScanCache::new(is_cached, usize::MAX));
+    let put = |key: u8, value: &'static str| TabletChange::Put(FAMILY, vec![key].into(), value.into());
+    let last_before = |to: u8| Query::Scan { from: vec![2].into(), to: vec![to].into(), is_ascending: false, records_max: 1 };
+    tablet.write(vec![put(3, "old"), put(11, "old")]).expect("memory takes it");
+    for to in [8, 12] {
+        last_before(to).run(&cache.over(tablet.snapshot())).expect("memory is readable");
+    }
+    cache.apply(&[put(3, "new"), put(6, "added")]);
+    let found = [5, 8, 9, 12].map(|to| last_before(to).run(&cache.over(&NothingCached)).map(|found| found[0][1].clone()).ok());
+    assert_eq!(found, [Some(b"new".to_vec()), Some(b"added".to_vec()), None, None]);
+}

@@ -6,6 +6,7 @@
 //!   that misses it in the block cache reads all of it. Such files are rewritten with partitioned filters, one at a time.
 
 pub(super) mod deferral;
+pub(super) mod postponement;
 
 use super::{RocksTablet, RocksTabletStore, options::BOTTOM_LEVEL};
 use crate::{
@@ -36,9 +37,12 @@ pub(super) const TABLE_BYTES_MAX: u64 = 64 << 20;
 
 impl RocksTabletStore {
     /// Moves tombstones one level down in every open tablet that has many. Called regularly, this frees the space of deleted keys. Waits for the disk.
+    ///
+    /// It leaves a tablet alone [for a while](postponement) if its keys are still being deleted fast.
     pub fn compact_tombstones(&self) -> Result<(), EngineError> {
         // One tablet that fails does not keep the others from their turn.
-        self.compactable().map(|tablet| tablet.compact_tombstones()).fold(Ok(()), Result::and)
+        let is_due = |tablet: &Arc<RocksTablet>| !tablet.postponement.lasts() || tablet.space.is_cramped();
+        self.compactable().filter(is_due).map(|tablet| tablet.compact_tombstones()).fold(Ok(()), Result::and)
     }
 
     /// Flushes and compacts every tablet with a memtable that has many tombstones, and no more than at the last call. Waits for the disk.

@@ -41,6 +41,16 @@ impl Claim {
         self
     }
 
+    /// Whether the call names no key.
+    pub fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    /// Whether both have a key in common.
+    pub fn meets(&self, other: &Claim) -> bool {
+        !self.keys.is_disjoint(&other.keys)
+    }
+
     /// Whether no hold keeps the command from its keys.
     pub fn is_free_in(&self, holds: &Holds) -> bool {
         self.keys.iter().all(|key| if *key == ALL_KEYS { holds.is_empty() } else { !holds.blocks(key, self.is_shared) })

@@ -13,7 +13,7 @@ pub(crate) const CLIENTS_BEGIN: &[u8] = &[0];
 pub(crate) const CLIENTS_END: &[u8] = &[DATABASES];
 
 /// Database, slot and h of a meta key.
-const PLACE_BYTES: usize = 7;
+pub(crate) const PLACE_BYTES: usize = 7;
 
 /// Database and slot, which meta and data keys begin with.
 pub(crate) const SLOT_BYTES: usize = 3;
@@ -32,8 +32,22 @@ const SCORED: u8 = 2;
 pub(crate) const SCORED_BEGIN: &[u8] = &[SCORED];
 pub(crate) const SCORED_END: &[u8] = &[SCORED + 1];
 
-/// The section of a sorted set's runs, each at the place in the order of scores where it begins.
-const RUNS: u8 = 3;
+/// The height of a counter in the rank tree of a sorted set. Its number is the section in which such counters lie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Height {
+    Run = 3,
+    Parent = 4,
+}
+
+impl Height {
+    /// From the lowest up.
+    pub(crate) const ALL: [Height; 2] = [Height::Run, Height::Parent];
+
+    /// None where the members themselves lie below.
+    pub(crate) fn below(self) -> Option<Height> {
+        (self == Height::Parent).then_some(Height::Run)
+    }
+}
 
 /// The section of a hash's fields in the order of their expire times.
 const EXPIRING: u8 = 2;
@@ -238,20 +252,28 @@ pub(crate) fn scored_key(order: u64, member: &[u8]) -> Vec<u8> {
     element_key(SCORED, order, member)
 }
 
-/// Section and suffix of the run that begins at a place of section 2; of the end of that section it is the end of this one.
-pub(crate) fn run_key(scored: &[u8]) -> Vec<u8> {
-    in_section(scored, RUNS - SCORED)
+/// Section and suffix of the counter that begins at a place of section 2. The end of that section gives the end of this one.
+pub(crate) fn counter_key(height: Height, place: &[u8]) -> Vec<u8> {
+    match place.strip_prefix(SCORED_BEGIN) {
+        Some(suffix) => [&[height as u8], suffix].concat(),
+        None => vec![height as u8 + 1],
+    }
 }
 
-/// The place in section 2 at which a run begins.
-pub(crate) fn place_of_run(run: &[u8]) -> Vec<u8> {
-    in_section(run, SCORED.wrapping_sub(RUNS))
+/// The place in section 2 at which a counter begins.
+pub(crate) fn place_of_counter(counter: &[u8]) -> Vec<u8> {
+    [SCORED_BEGIN, counter.get(1..).unwrap_or_default()].concat()
 }
 
-fn in_section(key: &[u8], sections_up: u8) -> Vec<u8> {
-    let mut key = key.to_vec();
-    key.iter_mut().take(1).for_each(|section| *section = section.wrapping_add(sections_up));
-    key
+/// Whether a range of the data family lies where one sorted set has its counters. Both ends are included. A stream has its consumers there.
+pub fn is_among_counters(first: &[u8], last: &[u8]) -> bool {
+    let sections = &[Height::Run as u8][..]..=&[Height::Parent as u8 + 1];
+    match (first.split_at_checked(Prefix::BYTES), last.split_at_checked(Prefix::BYTES)) {
+        (Some((prefix, first)), Some((same, last))) => {
+            sections.contains(&first) && sections.contains(&last) && prefix == same && prefix[0] < DATABASES
+        }
+        _ => false,
+    }
 }
 
 /// A score as a number that is ordered as scores are; the score is a number.

@@ -18,7 +18,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 /// A place is cut to this many bytes: section, score, and 64 bytes of the member. A cut place stands for all that begin with it.
 const PLACE_BYTES_MAX: usize = 1 + 8 + 64;
 
-/// Maximum number of outliers at one end. Each costs a scan, so one more drops the mark.
+/// Maximum number of outliers at one end. Each costs a lookup, so one more drops the mark.
 const OUTLIERS_MAX: usize = 8;
 
 /// The marks of a sorted set. An end gets one when a member is removed there.

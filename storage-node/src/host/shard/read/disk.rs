@@ -7,7 +7,7 @@
 
 use super::{barrier::Reading, budget::ReadBudget, stripes::Stripes};
 use crate::{
-    bridge::{ViewReader, read_atomically},
+    bridge::{ViewReader, read_atomically, snapshot_for},
     host::{
         Command, Effect, NotDone, Outcome,
         command::{LoadCounter, Meter, Metering, Thread, WritePool},
@@ -210,8 +210,7 @@ impl<T> DiskRead<T> {
             let (room, pool, holds, load) = (command.room.clone(), kept.write_pool.clone(), kept.holds.clone(), grant.load.clone());
             let found = read_moment(kept, command.call.clone(), move |reader, call| {
                 let reader = InTime { reader, clock, deadline_ms, left: Cell::new(0) };
-                let meter = Meter::new(&reader, &room, Metering::Write).counting(load.as_deref(), Thread::Other);
-                offload::evaluate(meter, (pool, &holds), call, (hlc, facts))
+                offload::evaluate((&reader, &room, load.as_deref()), (pool, &holds), call, (hlc, facts))
             });
             let evaluated = Evaluated { shard: command.shard, hlc, deadline_ms, command: self.command, found };
             return DiskReadDone::Returned(DiskReadReturn::Evaluated(Box::new(evaluated)));
@@ -256,7 +255,7 @@ impl<T> DiskRead<T> {
                 read_atomically(&**tablet, Reach::Disk, |reader| in_time(reader, &command.call, check))
             }
             // Any other read may take long, and would then meet a write and begin again.
-            None => in_time(&ViewReader(tablet.snapshot()), &command.call, check),
+            None => in_time(&snapshot_for(&**tablet, &command.call), &command.call, check),
         }
     }
 
@@ -268,7 +267,7 @@ impl<T> DiskRead<T> {
                 (self.grant.moment, self.grant.length) = (None, Length::Long);
                 return DiskReadDone::Long(Box::new(self));
             }
-            Err(ReadError::Cold | ReadError::Long) => self.command.room.why_stopped(),
+            Err(ReadError::Cold | ReadError::Long | ReadError::Tombstones(_)) => self.command.room.why_stopped(),
             Err(ReadError::Absent) => NotDone::Loading,
             Err(ReadError::Frozen(_)) if self.grant.moment.as_ref().is_some_and(|kept| !kept.may_await_bucket()) => NotDone::Frozen,
             Err(ReadError::Frozen(wanted)) => return DiskReadDone::Frozen(Box::new(self), wanted),

@@ -5,10 +5,12 @@ use super::{
     admission::{Refusals, begins_write},
     holds::{self, parking},
     marks::Verdict,
+    offload::overtaking::Known,
     prefetch::Purpose,
     queue::{Pending, Queued, size},
 };
 use crate::{
+    bridge::ViewReader,
     host::{
         NotDone, Outcome,
         command::{Meter, Metering, Thread, TimeSlice},
@@ -122,6 +124,9 @@ impl<T> Replica<T> {
         if self.writes.pending.is_empty() {
             self.writes.marks.settle(Hlc::MAX);
         }
+        if self.writes.offloaded.is_none() && !self.writes.pause.lasts(cx.env.tick) {
+            self.writes.release_held_back();
+        }
         self.ring_alarms(cx.env.now_ms);
         parking::wake(self);
         if self.writes.queue.is_empty() {
@@ -171,15 +176,19 @@ impl<T> Replica<T> {
         } else {
             cx.shared.group_commit.may_begin()
         };
-        self.may_step(cx) && is_its_turn && !awaits_prefetch && !self.writes.pause.lasts(cx.env.tick)
+        self.is_ready(cx) && is_its_turn && !awaits_prefetch && (self.writes.may_overtake() || planted(Mistake::AsideOvertaken))
     }
 
-    /// Whether anything may be evaluated now. What the leader does by itself does not wait for others to share its append: they may never leave it room.
+    /// Whether the leader may take a step of its own now. What the leader does by itself does not wait for others to share its append: they may never leave it room.
     pub(crate) fn may_step(&self, cx: &LoopContext<'_, T>) -> bool {
+        self.is_ready(cx) && self.writes.offloaded.is_none()
+    }
+
+    /// Whether anything may be evaluated now, leaving a long write aside.
+    fn is_ready(&self, cx: &LoopContext<'_, T>) -> bool {
         let is_held = self.raft.is_transferring()
             || self.split.is_paused()
             || self.writes.stream.holds_steps
-            || (self.writes.offloaded.is_some() && !planted(Mistake::AsideOvertaken))
             || self.writes.must_drain
             || !self.writes.holds.is_loaded();
         self.is_serving() && cx.node.knows_time() && !is_held && !self.is_closed()
@@ -198,12 +207,14 @@ impl<T> Replica<T> {
         let (refusals, mut result) = (cx.refusals(self.table(cx.node)), RoundResult::new());
         let mut slice = TimeSlice::new(cx.env.settings.script_clock, cx.shared.preempted.len());
         while result.bytes < bounds.entry_bytes
+            && (self.writes.may_overtake() || planted(Mistake::AsideOvertaken))
             && !cx.preempt_if_late(self.shard, &mut slice)
             && let Some(mut queued) = self.writes.queue.pop_front_if(|next| size(next) <= bounds.command_bytes)
         {
             (cx.env.on_stage)(&mut queued.command.token, "evaluate");
             self.writes.queue_bytes -= size(&queued);
             if let Some(queued) = parking::admit(self, cx, queued)
+                && let Some(queued) = self.writes.admit_beside_long_write(queued)
                 && self.evaluate_next(cx, &*tablet, &refusals, &mut result, queued).is_break()
             {
                 break;
@@ -234,12 +245,15 @@ impl<T> Replica<T> {
                 let mut facts = cx.facts_on_loop(self, queued.random);
                 (facts.shortage, facts.request) =
                     (refusals.shortage_of(queued.command.call.spec), queued.request().filter(|_| refusals.has_room_for_replies()));
+                facts.is_overtaking = self.writes.offloaded.is_some();
                 Uses::tell(self.uses.as_ref(), hlc, &mut facts);
                 match self.evaluate_in_memory(cx, tablet, &queued, (hlc, facts)) {
                     Ok((reply, evaluation)) => self.conclude(cx, result, (hlc, queued, refusal.map_or(reply, Reply::Error)), evaluation),
                     Err(error) => return self.on_unevaluated(cx, queued, (hlc, facts), error),
                 }
             }
+            // A drain would end a staged write.
+            (Verdict::Wait, _) if self.writes.offloaded.is_some() => self.writes.hold_back(queued),
             (Verdict::Wait, _) => {
                 self.writes.push_front(queued);
                 self.writes.must_drain = true;
@@ -266,7 +280,7 @@ impl<T> Replica<T> {
         error: ReadError,
     ) -> ControlFlow<()> {
         match error {
-            ReadError::Cold | ReadError::Long => {
+            ReadError::Cold | ReadError::Long | ReadError::Tombstones(_) => {
                 let is_long = error == ReadError::Long || (queued.misses >= limits::PREFETCH_ATTEMPTS_MAX && cx.may_keep_moment());
                 return self.postpone(cx, queued, (hlc, cx.facts_offloaded(facts)), is_long);
             }
@@ -282,7 +296,7 @@ impl<T> Replica<T> {
     }
 
     /// Whether the next command is evaluated at all. `is_refused` says that the node admits no such write now.
-    fn screen(&self, Queued { command, .. }: &Queued<T>, hlc: Hlc, is_refused: bool) -> Verdict {
+    pub(super) fn screen(&self, Queued { command, .. }: &Queued<T>, hlc: Hlc, is_refused: bool) -> Verdict {
         if self.writes.durability.refuses_writes() && begins_write(command.call.spec) {
             // It is tried again, so no read of its pipeline may pass it.
             command.room.halt();
@@ -335,7 +349,7 @@ impl<T> Replica<T> {
             true => cx.env.settings.write_records_at_once,
             false => cx.env.settings.records_at_once,
         };
-        let reader = self.writes.prefetches.reader(Purpose::Commands, tablet);
+        let reader = ViewReader(Box::new(self.writes.counters.over(self.writes.prefetches.reader(Purpose::Commands, tablet).0)));
         let budget = ReadBudget::new(&reader, records_max);
         let metering = if call.spec.is_write() { Metering::Write } else { Metering::Read };
         let meter = Meter::new(&budget, &queued.command.room, metering).counting(self.load.as_deref(), Thread::ShardLoop);
@@ -365,6 +379,7 @@ impl<T> Replica<T> {
     ) {
         let ((hlc, mut queued, mut reply), is_idle) = (done, evaluation.effects.is_empty());
         cx.count_lookups(&evaluation);
+        self.writes.note_overtaking(&evaluation.effects);
         self.writes.pins.on_evaluated(&queued.command.call);
         // A write of one key counts as its use.
         if let Some(uses) = self.uses.as_ref().filter(|_| is_idle || queued.command.call.key_positions().nth(1).is_some()) {
@@ -449,6 +464,11 @@ impl<T> Replica<T> {
 
     /// A command needs more than memory holds, or than the host may look at; whether the round goes on without it.
     fn postpone(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, (hlc, facts): (Hlc, Facts), is_long: bool) -> ControlFlow<()> {
+        let queued = if is_long && queued.known == Known::Nothing { Queued { known: Known::IsLong, ..queued } } else { queued };
+        if is_long && self.writes.offloaded.is_some() {
+            self.writes.hold_back(queued);
+            return ControlFlow::Continue(());
+        }
         let (room, is_read) = (&queued.command.room, !queued.command.call.spec.is_write());
         if is_long && is_read {
             room.admit_long_read();
@@ -463,8 +483,8 @@ impl<T> Replica<T> {
             return ControlFlow::Continue(());
         }
         if is_long && queued.command.call.spec.is_write() && self.writes.pause.begin_if_due(cx.env.tick) {
-            self.writes.push_front(queued);
-            return ControlFlow::Break(());
+            self.writes.hold_back(queued);
+            return ControlFlow::Continue(());
         }
         if is_long && self.writes.overlay.is_empty() && queued.command.call.spec.is_write() {
             self.offload(cx, queued, (hlc, facts));

@@ -1,7 +1,7 @@
 //! When the leader removes expired keys and unused payloads, and how many at a time.
 //!
 //! A backlog is removed in short steps, each after the previous one is applied, so that client commands get their turn in between. A base rate
-//! applies to an idle node. On top of it, every new entry that clients add to the expiry index pays for its own removal, so expiry keeps up with them.
+//! applies to an idle node. While clients write, expiry *yields*: it goes at half that rate, and keeps only one core busy at a time. On top of that, every new entry that clients add to the expiry index pays for its own removal, so expiry keeps up with them.
 
 use super::{
     maintenance::{Kept, Maintenance},
@@ -32,10 +32,14 @@ pub(crate) struct Expiry {
     is_active: bool,
     /// When to look again while nothing is due.
     next_look_tick: u64,
-    /// Steps left in this tick at the base rate.
-    steps_left: usize,
+    /// What is left of this tick's base rate, in records.
+    records_left: usize,
     /// Records that became due or expiring during the backlog, and that no step has matched yet.
     owed_records: usize,
+    /// Whether clients have sent commands to the shard since the last tick.
+    has_clients: bool,
+    /// The ticks for which it still yields to the clients of its loop.
+    yielding_ticks: u64,
     /// The log index of the last step.
     last_index: u64,
     /// The earliest Unix time of a step, in milliseconds. It is 0 unless the HLC stands still, far ahead of the clock.
@@ -73,14 +77,43 @@ impl Expiry {
         }
     }
 
-    /// Whether the next step may begin, given the applied index.
-    pub(super) fn may_step(&self, applied: u64) -> bool {
-        self.is_active && applied >= self.last_index && (self.steps_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
+    /// A command has come.
+    pub(super) fn note_command(&mut self) {
+        self.has_clients = true;
     }
 
-    /// A step or a prefetch takes its part of the rate.
-    fn charge(&mut self, records: usize) {
-        self.steps_left = self.steps_left.saturating_sub(1);
+    /// Whether it takes short steps, and reads for one at a time. What clients owe is removed at full speed.
+    fn is_yielding(&self) -> bool {
+        self.yielding_ticks > 0 && self.owed_records < limits::EXPIRY_STEP_RECORDS
+    }
+
+    /// The size of the next step.
+    fn step_records(&self) -> usize {
+        match self.is_yielding() {
+            true => limits::EXPIRY_YIELDING_STEP_RECORDS,
+            false => self.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX),
+        }
+    }
+
+    /// The jobs of a step's prefetch. At full speed they read for several steps.
+    pub(super) fn prefetch_jobs(&self, step: &Work) -> Vec<Work> {
+        if self.is_yielding() {
+            return vec![step.clone()];
+        }
+        let records_max = limits::EXPIRY_PREFETCH_RECORDS.max(step.records_max);
+        Work { records_max, ..step.clone() }.split(limits::EXPIRY_PREFETCH_JOBS).collect()
+    }
+
+    /// Whether the next step may begin, given the applied index.
+    pub(super) fn may_step(&self, applied: u64) -> bool {
+        self.is_active && applied >= self.last_index && (self.records_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
+    }
+
+    /// A step of a size, or a prefetch, has removed so many records and takes its part of the rate. A short step often ends at once, at a
+    /// record that is not in memory, so it pays for what it did.
+    fn charge(&mut self, size: usize, removed: usize) {
+        let records = if self.is_yielding() { removed.max(limits::EXPIRY_YIELDING_STEP_RECORDS / 10) } else { size };
+        self.records_left = self.records_left.saturating_sub(records.min(limits::EXPIRY_STEP_RECORDS));
         self.owed_records = self.owed_records.saturating_sub(records);
     }
 
@@ -89,17 +122,31 @@ impl Expiry {
     }
 }
 
-/// The steps that each shard may take in this tick: the loop's base rate, divided among the shards that have a backlog.
-pub(crate) fn expiry_steps_per_shard<'a, T: 'a>(replicas: impl Iterator<Item = &'a Replica<T>>) -> usize {
-    let busy = replicas.filter(|replica| replica.writes.expiry.is_active).count();
-    limits::EXPIRY_STEPS_PER_TICK.div_ceil(busy.max(1)).max(limits::EXPIRY_STEPS_PER_TICK_MIN)
+/// What the shards of one loop have in common in a tick.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ExpiryLoad {
+    /// The number of shards that have a backlog, and divide the loop's base rate.
+    backlogs: usize,
+    has_clients: bool,
+}
+
+impl ExpiryLoad {
+    pub(crate) fn of<'a, T: 'a>(replicas: impl Iterator<Item = &'a Replica<T>>) -> ExpiryLoad {
+        replicas.map(|replica| &replica.writes.expiry).fold(ExpiryLoad { backlogs: 0, has_clients: false }, |load, expiry| ExpiryLoad {
+            backlogs: load.backlogs + usize::from(expiry.is_active),
+            has_clients: load.has_clients || expiry.has_clients,
+        })
+    }
 }
 
 impl<T> Replica<T> {
     /// At each tick.
-    pub(crate) fn tick_expiry(&mut self, cx: &LoopContext<'_, T>, steps: usize) {
+    pub(crate) fn tick_expiry(&mut self, cx: &LoopContext<'_, T>, load: ExpiryLoad) {
         let (hlc_ms, expiry) = (self.writes.hlc.millis(), &mut self.writes.expiry);
-        expiry.steps_left = steps;
+        expiry.has_clients = false;
+        expiry.yielding_ticks = if load.has_clients { limits::EXPIRY_TICKS } else { expiry.yielding_ticks.saturating_sub(1) };
+        let steps = limits::EXPIRY_STEPS_PER_TICK.div_ceil(load.backlogs.max(1)).max(limits::EXPIRY_STEPS_PER_TICK_MIN);
+        expiry.records_left = steps * limits::EXPIRY_STEP_RECORDS / if expiry.yielding_ticks > 0 { 2 } else { 1 };
         if !expiry.is_active && cx.env.tick >= expiry.next_look_tick {
             // A payload is due when the millisecond of its deletion has passed. After clocks were set back, that may take hours. So each look
             // may end one millisecond, which is far slower than real time.
@@ -123,11 +170,11 @@ impl<T> Replica<T> {
         let keeps_foreign = super::trim::keeps_foreign_keys(self, cx);
         let Expiry { cursor, split_cursor, .. } = &self.writes.expiry;
         let from = if keeps_foreign && split_cursor > cursor { split_cursor.clone() } else { cursor.clone() };
-        let records = self.writes.expiry.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX);
+        let records = self.writes.expiry.step_records();
         let work = Work { from, horizon_ms: 0, keeps_foreign, ..Work::of(records) };
         let has_more = match self.run_maintenance(cx, &Maintenance::Due(work)) {
             Some(Kept::Due(step)) => {
-                self.writes.expiry.charge(records);
+                self.writes.expiry.charge(records, step.removed + step.fields + step.stale + step.reclaimed);
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
                 self.writes.expiry.last_index = self.writes.last_place.map_or(0, |place| place.index);
                 self.writes.expiry.first_held = self.writes.expiry.first_held.take().into_iter().chain(step.first_held).min();
@@ -140,7 +187,7 @@ impl<T> Replica<T> {
                 step.next_due_ms.is_some_and(|due_ms| due_ms <= self.writes.expiry.step_ms(cx.env.now_ms))
             }
             None if self.writes.prefetches.is_running(Purpose::Expiry) => {
-                self.writes.expiry.charge(limits::EXPIRY_STEP_RECORDS);
+                self.writes.expiry.charge(limits::EXPIRY_STEP_RECORDS, 0);
                 true
             }
             // A restore may take long to fetch the file that the step needs, and a bad block stays. Any other obstacle passes soon.

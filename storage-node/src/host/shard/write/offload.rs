@@ -1,25 +1,27 @@
-//! Writes that take long, such as scripts and transactions that look at very much: a thread of their own evaluates them over one moment of the tablet, while their shard's
-//! queue waits and everything else goes on.
+//! Writes that take long, such as scripts and transactions that look at very much: a thread of their own evaluates them over one moment of the tablet.
 //!
 //! ```text
 //! queue ─► too long for the loop ─► all before it is applied ─► that moment of the tablet ─► evaluated aside ─► one entry, or staged ones
 //! ```
 //!
-//! Nothing else of the shard is evaluated meanwhile, and no promise is made about its clock. So what comes back is what the host itself would have found. If the leader has
-//! changed since, or the time is over, it is dropped: it had no effect.
+//! Meanwhile the leader takes no step of its own in the shard, and makes no promise about its clock. Only commands for other keys [overtake](overtaking) the write.
+//! So what comes back is what the host itself would have found. If the leader has changed since, or the time is over, it is dropped: it had no effect.
 
+mod conflicts;
+pub(super) mod overtaking;
 pub(super) mod staging;
 
 use super::{
     blocking::{WaitingPlace, lines::Position},
     evaluate::RoundResult,
     holds::parking,
+    marks::Verdict,
     queue::Queued,
 };
 use crate::{
     host::{
-        Command, Effect, NotDone,
-        command::{Meter, WriteMemory, WritePool},
+        Command, Effect, NotDone, ReplyRoom,
+        command::{LoadCounter, Meter, Metering, Thread, WriteMemory, WritePool},
         shard::{
             ShardTurn,
             context::LoopContext,
@@ -30,18 +32,23 @@ use crate::{
     },
     limits,
 };
+use conflicts::{KeyRecorder, ReadKeys};
+use overtaking::{Known, Overtaking};
 use staging::Staged;
 use std::{cell::RefCell, collections::VecDeque, sync::Arc};
-use strata_base::{Hlc, ShardId};
+use strata_base::{
+    Hlc, ShardId,
+    planted::{Mistake, planted},
+};
 use strata_engine::tablet::Access;
 use strata_kv::{
-    Evaluation, Facts, Failure, Overlay, ReadError, Reply,
+    Evaluation, Facts, Failure, Overlay, Read, ReadError, Reply,
     command::Call,
     view::{holds::Holds, staging::split},
 };
 
-/// What the queue of a shard waits for.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The write of a shard that is evaluated aside.
+#[derive(Debug)]
 pub(crate) struct Offloaded {
     /// The HLC of the command, which no other has.
     hlc: Hlc,
@@ -53,6 +60,8 @@ pub(crate) struct Offloaded {
     waiting_place: Option<WaitingPlace>,
     waiting_until_ms: Option<u64>,
     woken_by: Option<Box<Position>>,
+    /// None if the whole queue waits for it.
+    overtaking: Option<Overtaking>,
 }
 
 /// Keeps long writes that follow each other from holding a shard for ever.
@@ -60,7 +69,7 @@ pub(crate) struct Offloaded {
 pub(crate) struct Pause {
     /// In how many ticks in a row the shard was held.
     held_ticks: u64,
-    /// The queue waits until this tick.
+    /// Long writes wait until this tick.
     until_tick: u64,
 }
 
@@ -98,19 +107,20 @@ pub(crate) struct Found {
     evaluation: Evaluation,
     /// The entries that must be applied before that of the evaluation, if it is too large for one.
     parts: VecDeque<Vec<strata_kv::Effect>>,
-    memory: WriteMemory,
+    _memory: WriteMemory,
+    read: ReadKeys,
 }
 
 /// Evaluates a write over one moment.
 pub(crate) fn evaluate(
-    meter: Meter<'_>,
+    (reader, room, load): (&dyn Read, &ReplyRoom, Option<&LoadCounter>),
     (pool, holds): (Arc<WritePool>, &Holds),
     call: &Call,
     (hlc, facts): (Hlc, Facts),
 ) -> Result<Found, ReadError> {
-    let mut empty = Overlay::default();
+    let (mut empty, recorder) = (Overlay::default(), KeyRecorder::new(reader));
     let memory = RefCell::new(WriteMemory::new(pool, call.arguments.iter().map(|argument| argument.len()).sum()));
-    let meter = meter.with_effects(&memory);
+    let meter = Meter::new(&recorder, room, Metering::Write).counting(load, Thread::Other).with_effects(&memory);
     let mut view = meter.view(&mut empty, hlc, facts).with_holds(holds);
     let reply = match meter.evaluate(call, &mut view) {
         Ok(reply) => reply,
@@ -119,12 +129,14 @@ pub(crate) fn evaluate(
     };
     let (entry_bytes_max, mut evaluation) = (view.effect_bytes_max(), view.finish());
     drop((meter, empty));
-    let mut memory = memory.into_inner();
+    let (mut memory, read) = (memory.into_inner(), recorder.finish());
     // The split makes a second list of the effects.
     memory.shrink_to(evaluation.effects.iter().map(|effect| 2 * size_of_val(effect) + effect.size()).sum());
     Ok(match split(&mut evaluation.effects, hlc, entry_bytes_max) {
-        Ok(parts) => Found { reply, evaluation, parts, memory },
-        Err(error) => Found { reply: Reply::Error(error), evaluation: Evaluation::default(), parts: VecDeque::new(), memory },
+        Ok(parts) => Found { reply, evaluation, parts, _memory: memory, read },
+        Err(error) => {
+            Found { reply: Reply::Error(error), evaluation: Evaluation::default(), parts: VecDeque::new(), _memory: memory, read }
+        }
     })
 }
 
@@ -140,17 +152,20 @@ impl<T> ShardTurn<'_, T> {
         let Some(replica) = self.replicas.get_mut(&shard).filter(is_awaited) else {
             return self.cx.env.refuse(command.token, NotDone::NotLeader(None));
         };
-        let offloaded = replica.writes.offloaded.take().expect("the replica was chosen for having one");
-        let Offloaded { waiting_place, waiting_until_ms, woken_by, .. } = offloaded.clone();
+        let mut offloaded = replica.writes.offloaded.take().expect("the replica was chosen for having one");
+        let (waiting_place, waiting_until_ms, woken_by) = (offloaded.waiting_place, offloaded.waiting_until_ms, offloaded.woken_by.take());
         let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, offloaded.random) };
         match found {
             _ if !replica.is_serving() => self.cx.env.refuse(queued.command.token, NotDone::NotLeader(None)),
+            Ok(found) if replica.is_outdated(&self.cx, &offloaded, &queued, &found) => replica.repeat_overtaken(&mut self.cx, queued),
             Ok(Found { reply, evaluation, parts, .. }) if parts.is_empty() => {
+                let is_overtaken = offloaded.overtaking.is_some_and(|overtaking| overtaking.has_begun());
+                let hlc = if is_overtaken { replica.writes.hlc.next(self.cx.env.now_ms) } else { hlc };
                 replica.propose_evaluated(&mut self.cx, (hlc, queued, reply), evaluation)
             }
-            Ok(Found { reply, evaluation, parts, memory }) => {
-                (replica.writes.offloaded, replica.writes.staged) =
-                    (Some(offloaded), Some(Box::new(Staged { queued, parts, reply, evaluation, _memory: memory })));
+            Ok(found) => {
+                offloaded.overtaking.take_if(|overtaking| !overtaking.covers(&found.evaluation));
+                (replica.writes.offloaded, replica.writes.staged) = (Some(offloaded), Some(Box::new(Staged::new(queued, found))));
             }
             Err(error @ (ReadError::Frozen(_) | ReadError::Absent)) => replica.refuse_until_fetched(&mut self.cx, queued, error),
             Err(ReadError::Held(key)) => parking::park(replica, &mut self.cx, queued, key),
@@ -173,6 +188,10 @@ impl<T> Replica<T> {
         let moment = Some(KeptMoment::new(moment, &cx.node.common, self.writes.holds.table()));
         let (Queued { waiting_place, waiting_until_ms, .. }, woken_by) = (&queued, queued.woken_by.clone());
         let until_ms = queued.deadline_ms + limits::ASIDE_GRACE_MILLIS;
+        let is_open = queued.known != Known::WasOutdated
+            && !self.writes.slow_kinds.contains(&queued.command.call)
+            && !planted(Mistake::AsideOvertaken);
+        self.writes.held_back.hold_pipeline(&queued.command.room);
         self.writes.offloaded = Some(Offloaded {
             hlc,
             until_ms,
@@ -180,6 +199,7 @@ impl<T> Replica<T> {
             waiting_place: *waiting_place,
             waiting_until_ms: *waiting_until_ms,
             woken_by,
+            overtaking: Overtaking::of(&queued.command.call, hlc, &facts).filter(|_| is_open),
         });
         let grant = Grant {
             tablet,
@@ -194,6 +214,13 @@ impl<T> Replica<T> {
             was_split: self.reads.was_split(),
         };
         cx.env.effects.push(Effect::Read(Box::new(DiskRead::of_moment(grant, queued))));
+    }
+
+    /// Whether commands have overtaken a write, after which it would come to something else, or would not be evaluated at all.
+    fn is_outdated(&self, cx: &LoopContext<'_, T>, offloaded: &Offloaded, queued: &Queued<T>, found: &Found) -> bool {
+        let Some(overtaking) = offloaded.overtaking.as_ref().filter(|overtaking| overtaking.has_begun()) else { return false };
+        let hlc = self.writes.hlc.next(cx.env.now_ms);
+        !overtaking.allows(&found.evaluation, &found.read, hlc) || !matches!(self.screen(queued, hlc, false), Verdict::Evaluate)
     }
 
     /// A write that was evaluated aside for too long is waited for no more: what comes back later finds nobody, and had no effect.
@@ -217,16 +244,4 @@ impl<T> Replica<T> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_shard_that_is_held_without_a_break_pauses() {
-        let (mut pause, mut paused) = (Pause::default(), Vec::new());
-        for tick in 0..30 {
-            pause.count(tick != 5 && !pause.lasts(tick));
-            paused.extend(pause.begin_if_due(tick).then_some(tick));
-        }
-        assert_eq!(paused, [15, 16, 17, 27, 28, 29]);
-    }
-}
+mod tests;

@@ -207,12 +207,7 @@ impl<T> LoopContext<'_, T> {
     /// Prefetches for an upkeep step that lacks a record.
     pub(super) fn prefetch_step(&mut self, replica: &mut Replica<T>, step: &Maintenance) {
         let jobs = match step {
-            Maintenance::Due(work) => {
-                // One prefetch serves several steps.
-                let records_max = limits::EXPIRY_PREFETCH_RECORDS.max(work.records_max);
-                let work = strata_kv::upkeep::expiry::Work { records_max, ..work.clone() };
-                work.split(limits::EXPIRY_PREFETCH_JOBS).map(Reads::Expiry).collect()
-            }
+            Maintenance::Due(work) => replica.writes.expiry.prefetch_jobs(work).into_iter().map(Reads::Expiry).collect(),
             step => vec![Reads::Step(step.clone())],
         };
         let is_retried = !matches!(step, Maintenance::NoteRead(..) | Maintenance::NoteUses(_));

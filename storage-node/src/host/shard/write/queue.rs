@@ -4,6 +4,7 @@ use super::{
     blocking::{WaitingPlace, lines::Position},
     durability,
     holds::parking,
+    offload::overtaking::Known,
 };
 use crate::{
     descriptor::Applied,
@@ -36,13 +37,24 @@ pub(crate) struct Queued<T> {
     pub(crate) random: u64,
     /// How often it has lacked a record since it was last evaluated.
     pub(super) misses: u8,
+    pub(super) known: Known,
     /// Its place among those that wait for held keys, if it has waited.
     pub(super) parked_place: Option<cross_shard::Place>,
 }
 
 impl<T> Queued<T> {
     pub(crate) fn new(command: Command<T>, deadline_ms: u64, random: u64) -> Queued<T> {
-        Queued { command, deadline_ms, waiting_place: None, waiting_until_ms: None, woken_by: None, random, misses: 0, parked_place: None }
+        Queued {
+            command,
+            deadline_ms,
+            waiting_place: None,
+            waiting_until_ms: None,
+            woken_by: None,
+            random,
+            misses: 0,
+            known: Known::Nothing,
+            parked_place: None,
+        }
     }
 
     /// Its id, if a retry would need its reply. A step's reply is short, and the mark keeps it.
@@ -78,7 +90,7 @@ impl<T> Replica<T> {
     pub(crate) fn has_room_for(&self, call: &Call) -> bool {
         let (parked, parked_bytes) = self.writes.holds.parked();
         let has_room = self.writes.queue_bytes + parked_bytes <= limits::QUEUE_BYTES_MAX
-            && self.writes.queue.len() + parked + self.reads.count_waiting() < limits::QUEUE_COMMANDS_MAX;
+            && self.writes.queue.len() + self.writes.held_back.len() + parked + self.reads.count_waiting() < limits::QUEUE_COMMANDS_MAX;
         has_room || matches!(call.spec.run, Run::Step(kind) if !kind.is_hold())
     }
 
@@ -136,6 +148,7 @@ impl<T> Replica<T> {
     pub(crate) fn refuse_queued(&mut self, cx: &mut LoopContext<'_, T>, why: NotDone) {
         self.abandon_staged(cx, why);
         self.refuse_questions(cx, why);
+        self.writes.release_held_back();
         self.writes.queue_bytes = 0;
         let parked = parking::take_all(self);
         for queued in parked.into_iter().chain(std::mem::take(&mut self.writes.queue)).chain(self.writes.waiting.take_all()) {
@@ -145,8 +158,8 @@ impl<T> Replica<T> {
 
     /// The queue waits for a row that cannot be read.
     pub(super) fn fail_queued(&mut self, cx: &mut LoopContext<'_, T>, reason: &str) {
-        self.writes.queue_bytes = 0;
         for queued in std::mem::take(&mut self.writes.queue) {
+            self.writes.queue_bytes -= size(&queued);
             damage::fail(self, cx, queued.command, reason);
         }
     }
@@ -165,7 +178,9 @@ impl<T> Replica<T> {
         self.writes.prefetches.drop_overdue(now);
         self.writes.tickets.age(now);
         self.writes.marks.age(now);
-        while let Some(queued) = self.writes.queue.pop_front_if(|front| front.deadline_ms <= now) {
+        while let Some(queued) =
+            self.writes.held_back.pop_overdue(now).or_else(|| self.writes.queue.pop_front_if(|front| front.deadline_ms <= now))
+        {
             self.writes.queue_bytes -= size(&queued);
             cx.env.refuse(queued.command.token, NotDone::Deadline);
         }

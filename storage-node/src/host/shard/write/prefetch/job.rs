@@ -1,4 +1,6 @@
 //! The reader's side of a prefetch: a dry run on a snapshot. Its effects are thrown away, and the records that it read are returned.
+//!
+//! The records of the keys that commands name are read first, by batched lookups. A SET or the like needs no dry run after that.
 
 use super::Purpose;
 use crate::{
@@ -13,6 +15,7 @@ use strata_engine::tablet::{ReadSet, Recorder, Tablet};
 use strata_kv::{
     Facts, Failure, Family, Overlay, Read, ReadError, RequestId, View, Visitor,
     command::{Call, Run},
+    format::record::Keyspace,
     upkeep::{expiry, tiering},
     view::holds::Holds,
 };
@@ -26,11 +29,14 @@ pub(super) struct Address {
     pub(super) prefetch: Weak<()>,
 }
 
+/// A call with its [`Facts::random`] and [`Facts::request`].
+type QueuedCall = (Arc<Call>, u64, Option<RequestId>);
+
 /// The work whose records a job reads.
 pub(super) enum Reads {
-    /// Consecutive commands of the queue, each with its [`Facts::random`] and [`Facts::request`].
+    /// Consecutive commands of the queue.
     Commands {
-        calls: Vec<(Arc<Call>, u64, Option<RequestId>)>,
+        calls: Vec<QueuedCall>,
         /// The byte limit of the first call, if it is the one that the queue waits for.
         head_bytes: Option<usize>,
         /// When to stop reading for any other call, in monotonic milliseconds. The time in the readers' queue counts, so overload sheds work.
@@ -85,14 +91,15 @@ impl PrefetchJob {
                 self.run_commands(&recorder, calls, *head_bytes, (&is_wanted, &is_in_time));
             }
             Reads::Keys(keys) => {
-                let (reader, mut overlay) = (While::new(&recorder, &is_wanted), Overlay::default());
-                let mut view = View::with_facts(&reader, &mut overlay, self.hlc, self.facts);
-                drop(keys.iter().try_for_each(|key| view.prefetch(key)));
+                for batch in keys.chunks(limits::PREFETCH_BATCH_KEYS) {
+                    self.read_keys(&recorder, batch, &is_wanted);
+                }
             }
             Reads::Expiry(work) => {
                 // The first due entry must be read whatever the scan of the index took, or no step could begin.
                 let reserve_bytes = if work.share.nth == 0 { 2 * strata_kv::limits::DUE_BYTES_MAX } else { 0 };
                 recorder.set_limit(self.bytes_max + reserve_bytes);
+                self.read_keys_due(&recorder, work, &is_wanted);
                 dry_run(&Maintenance::Due(work.clone()));
             }
             Reads::Step(step) => {
@@ -108,39 +115,96 @@ impl PrefetchJob {
         Prefetched { address: self.address, read_set: ReadSet::default() }
     }
 
+    /// Reads what writes to these keys read first. Returns for each key whether there is no more to it.
+    fn read_keys(&self, recorder: &Recorder<'_>, keys: &[Bytes], may_read: &dyn Fn() -> bool) -> Vec<bool> {
+        copy_records(recorder, keys, may_read);
+        let (reader, mut overlay) = (While::new(recorder, may_read), Overlay::default());
+        let mut view = View::with_facts(&reader, &mut overlay, self.hlc, self.facts);
+        keys.iter().map(|key| view.prefetch(key).unwrap_or(false)).collect()
+    }
+
+    /// Reads the records of the keys that an expiry step removes, in its order.
+    fn read_keys_due(&self, recorder: &Recorder<'_>, work: &expiry::Work, may_read: &dyn Fn() -> bool) {
+        let (reader, mut overlay) = (While::new(recorder, may_read), Overlay::default());
+        let view = View::with_facts(&reader, &mut overlay, self.hlc, self.facts).with_holds(&self.holds);
+        for batch in expiry::keys_due(&view, work).unwrap_or_default().chunks(limits::PREFETCH_BATCH_KEYS) {
+            copy_records(recorder, batch, may_read);
+        }
+    }
+
+    /// Reads the keys of the first calls, as many as make one batch. Returns for each of these calls whether it needs a dry run besides.
+    fn read_next_keys(&self, recorder: &Recorder<'_>, calls: &[QueuedCall], may_read: &dyn Fn() -> bool) -> Vec<bool> {
+        let (mut keys, mut ranges) = (Vec::new(), Vec::new());
+        for (call, ..) in calls.iter().take(limits::PREFETCH_BATCH_KEYS) {
+            let (first, keyspace) = (keys.len(), Keyspace { database: call.keyspace.database, ..Keyspace::of(self.facts.slots) });
+            let named = call.key_positions().take(limits::PREFETCH_BATCH_KEYS);
+            keys.extend(named.map(|position| keyspace.meta_key(&call.arguments[position])));
+            ranges.push((call.reads_only_its_keys() && keys.len() - first < limits::PREFETCH_BATCH_KEYS).then_some(first..keys.len()));
+            if keys.len() >= limits::PREFETCH_BATCH_KEYS {
+                break;
+            }
+        }
+        let are_read = self.read_keys(recorder, &keys, may_read);
+        ranges.into_iter().map(|range| range.is_none_or(|range| are_read[range].contains(&false))).collect()
+    }
+
     /// Runs commands in order over one overlay, so that each reads what it would read after those before it.
     fn run_commands(
         &self,
         recorder: &Recorder<'_>,
-        calls: &[(Arc<Call>, u64, Option<RequestId>)],
-        mut head_bytes: Option<usize>,
+        mut calls: &[QueuedCall],
+        head_bytes: Option<usize>,
         (is_wanted, is_in_time): (&dyn Fn() -> bool, &dyn Fn() -> bool),
     ) {
-        let (head_reader, reader) = (While::new(recorder, is_wanted), While::new(recorder, is_in_time));
         let (mut overlay, mut hlc) = (Overlay::default(), self.hlc);
-        for (call, random, request) in calls {
-            let bytes_max = head_bytes.unwrap_or(self.bytes_max);
+        let mut dry_run = |call: &QueuedCall, bytes_max: usize, may_read: &dyn Fn() -> bool| {
+            if !recorder.is_full() && overlay.bytes() <= limits::PREFETCH_BYTES_MAX && may_read() {
+                hlc = self.run_command(&While::new(recorder, may_read), &mut overlay, hlc, call, bytes_max).next(0);
+            }
+        };
+        if let Some((head, bytes_max)) = head_bytes.and_then(|bytes_max| calls.split_off_first().zip(Some(bytes_max))) {
             recorder.set_limit(bytes_max);
-            let reader = if head_bytes.take().is_some() { &head_reader } else { &reader };
-            if recorder.is_full() || overlay.bytes() > limits::PREFETCH_BYTES_MAX || !(reader.may_read)() {
-                break;
-            }
-            // One record more than the event loop allows, which then sees for itself that the command is long.
-            let records_max = 1 + if call.spec.is_write() { limits::WRITE_RECORDS_AT_ONCE } else { limits::RECORDS_AT_ONCE };
-            // A reply can be far larger than its records: MGET may repeat a key, and a string may be sparse.
-            let budget = ReadBudget::new(reader, records_max).keeping(bytes_max.max(limits::PREFETCH_BYTES_MIN).saturating_mul(2));
-            let facts = Facts { random: *random, request: *request, is_prefetch: true, ..self.facts };
-            let mut view = View::with_facts(&budget, &mut overlay, hlc, facts);
-            // Only a step needs the holds. Any other command will find its keys released.
-            if matches!(call.spec.run, Run::Step(_)) {
-                view = view.with_holds(&self.holds);
-            }
-            if let Err(Failure::Read(ReadError::Frozen(_))) = call.try_evaluate(&mut view) {
-                // The event loop will look for the other cold values of the call, too.
-                drop(tiering::needed_by(call, &mut view));
-            }
-            hlc = view.finish().hlc.next(0);
+            dry_run(head, bytes_max, is_wanted);
+            recorder.set_limit(self.bytes_max);
         }
+        while !calls.is_empty() && !recorder.is_full() && is_in_time() {
+            for needs_dry_run in self.read_next_keys(recorder, calls, is_in_time) {
+                calls.split_off_first().filter(|_| needs_dry_run).into_iter().for_each(|call| dry_run(call, self.bytes_max, is_in_time));
+            }
+        }
+    }
+
+    /// Returns the last HLC that the command has taken.
+    fn run_command(
+        &self,
+        reader: &dyn Read,
+        overlay: &mut Overlay,
+        hlc: Hlc,
+        (call, random, request): &QueuedCall,
+        bytes_max: usize,
+    ) -> Hlc {
+        // One record more than the event loop allows, which then sees for itself that the command is long.
+        let records_max = 1 + if call.spec.is_write() { limits::WRITE_RECORDS_AT_ONCE } else { limits::RECORDS_AT_ONCE };
+        // A reply can be far larger than its records: MGET may repeat a key, and a string may be sparse.
+        let budget = ReadBudget::new(reader, records_max).keeping(bytes_max.max(limits::PREFETCH_BYTES_MIN).saturating_mul(2));
+        let facts = Facts { random: *random, request: *request, is_prefetch: true, ..self.facts };
+        let mut view = View::with_facts(&budget, overlay, hlc, facts);
+        // Only a step needs the holds. Any other command will find its keys released.
+        if matches!(call.spec.run, Run::Step(_)) {
+            view = view.with_holds(&self.holds);
+        }
+        if let Err(Failure::Read(ReadError::Frozen(_))) = call.try_evaluate(&mut view) {
+            // The event loop will look for the other cold values of the call, too.
+            drop(tiering::needed_by(call, &mut view));
+        }
+        view.finish().hlc
+    }
+}
+
+/// One batched lookup. The recorder's limit is checked only before it, so long keys are left to single lookups.
+fn copy_records(recorder: &Recorder<'_>, keys: &[Bytes], may_read: &dyn Fn() -> bool) {
+    if may_read() {
+        recorder.copy_records(keys.iter().filter(|key| key.len() <= limits::PREFETCH_BATCH_KEY_BYTES_MAX).cloned().collect());
     }
 }
 

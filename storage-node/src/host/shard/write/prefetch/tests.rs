@@ -200,7 +200,7 @@ fn a_key_that_is_rewritten_during_the_prefetch_of_its_expiry_stays() {
 fn a_key_that_is_rewritten_between_two_expiry_steps_of_one_prefetch_stays() {
     let mut leader = Leader::new();
     let count = limits::EXPIRY_STEP_RECORDS * limits::EXPIRY_STEPS_PER_TICK * 2;
-    leader.run((0..count).map(|number| format!("SET key{number} 1 PX 100")));
+    leader.run((0..count).map(|number| format!("SET key{number} 1 PX 1000")));
     leader.tablet().flush().expect("it flushes");
     while leader.keys() == count as u64 {
         leader.tick();
@@ -257,6 +257,35 @@ fn a_backlog_of_uncached_keys_expires_at_the_base_rate() {
         assert!(before - leader.keys() <= per_tick_max);
     }
     assert_eq!(leader.keys(), 0);
+}
+
+#[test]
+fn beside_clients_a_backlog_goes_at_half_the_rate_and_by_one_reader() {
+    let mut leader = Leader::new();
+    leader.run((0..20_000).map(|number| format!("SET key{number} 1 PX 100")));
+    leader.tablet().flush().expect("it flushes");
+    let half = (limits::EXPIRY_STEP_RECORDS * limits::EXPIRY_STEPS_PER_TICK / 2) as u64;
+    let mut removed = Vec::new();
+    for _ in 0..2 * limits::EXPIRY_TICKS {
+        leader.run(["SET other 1".to_owned()]);
+        let before = leader.keys();
+        leader.tick();
+        assert!(leader.jobs.len() <= 1);
+        leader.finish_prefetches();
+        removed.push(before - leader.keys());
+    }
+    assert!(removed.iter().rev().take(5).all(|keys| (half * 3 / 4..=half * 9 / 8).contains(keys)), "{removed:?}");
+}
+
+#[test]
+fn a_string_command_gets_a_dry_run_where_its_value_lies_apart() {
+    let mut leader = Leader::new();
+    leader.run((0..100).map(|number| format!("SET key{number} {}", "v".repeat(if number % 2 == 0 { 1 } else { 2_000 }))));
+    leader.tablet().flush().expect("it flushes");
+    let before = leader.prefetches;
+    let replies = leader.run((0..100).map(|number| format!("APPEND key{number} v")));
+    assert_eq!(replies, Vec::from_iter((0..100).map(|number| Reply::Integer(if number % 2 == 0 { 2 } else { 2_001 }))));
+    assert_eq!(leader.prefetches - before, 1);
 }
 
 #[test]

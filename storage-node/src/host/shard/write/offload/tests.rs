@@ -1,0 +1,186 @@
+//! Who overtakes a long write, and what becomes of that write.
+
+use crate::{
+    host::{
+        Command, DiskRead, DiskReadDone, Effect, Event, Outcome, ReplyRoom,
+        testing::{Leader, command, drive},
+    },
+    limits,
+};
+use strata_base::SlotRange;
+use strata_kv::{Reply, command::Call, format::record::Keyspace};
+
+const LONG: &str = "LREM list 0 20";
+
+/// A leader with a list of 100 numbers, whose long writes end when the test says so.
+struct Shard {
+    leader: Leader,
+    long: Option<Box<DiskRead<()>>>,
+    evaluations: usize,
+}
+
+impl Shard {
+    fn new() -> Shard {
+        let mut shard = Shard { leader: Leader::new(), long: None, evaluations: 0 };
+        // With one slot, scripts may count and flush keys.
+        let replicas = shard.leader.host.first_loop_mut().replicas.values_mut();
+        replicas.flat_map(|replica| &mut replica.descriptor).for_each(|descriptor| descriptor.slots = SlotRange::ONE);
+        (0..100).for_each(|number| drop(shard.send(&[&format!("RPUSH list {number}")])));
+        shard.leader.host.env().settings.write_records_at_once = 50;
+        shard
+    }
+
+    /// Returns the replies that follow from an event, in one line.
+    fn take(&mut self, event: Event<()>) -> String {
+        let (mut replies, now_ms) = (Vec::new(), self.leader.now_ms);
+        drive(&mut self.leader.host, now_ms, event, |effect, events| match effect {
+            Effect::Prefetch(job) => events.push(Event::Prefetched(Box::new(job.perform(|| now_ms)))),
+            Effect::Read(read) => assert!(self.long.replace(read).is_none(), "a shard has one long write at a time"),
+            Effect::Done { outcome, .. } => replies.push(match outcome {
+                Outcome::Reply(Reply::Integer(number)) => number.to_string(),
+                Outcome::Reply(Reply::Bulk(text)) => String::from_utf8_lossy(&text).into_owned(),
+                Outcome::Reply(Reply::Status(text)) => text.to_owned(),
+                Outcome::Reply(reply) => format!("{reply:?}"),
+                other => format!("{other:?}"),
+            }),
+            _ => {}
+        });
+        replies.join(" ")
+    }
+
+    /// One client's pipeline.
+    fn send(&mut self, lines: &[&str]) -> String {
+        let room = ReplyRoom::default();
+        let in_pipeline = |line: &&str| {
+            let alone = command(line, 0);
+            let call = Call { keyspace: Keyspace::of(SlotRange::ONE), ..Call::clone(&alone.call) };
+            Command { room: room.clone(), call: call.into(), ..alone }
+        };
+        self.take(Event::Commands(lines.iter().map(in_pipeline).collect()))
+    }
+
+    fn finish_long(&mut self) -> String {
+        let (long, now_ms) = (self.long.take().expect("a long write runs"), self.leader.now_ms);
+        let DiskReadDone::Returned(returned) = long.perform(move || now_ms) else { panic!("it is a write") };
+        self.evaluations += 1;
+        self.take(Event::DiskReadReturned(returned))
+    }
+
+    fn tick(&mut self) -> String {
+        self.leader.now_ms += 50;
+        self.take(Event::Tick)
+    }
+}
+
+#[test]
+fn other_keys_overtake_a_long_write_but_not_its_own_or_its_pipeline() {
+    let mut shard = Shard::new();
+    assert_eq!(shard.send(&[LONG, "INCR counter"]), "");
+    assert_eq!(shard.send(&["INCRBY counter 10"]), "10");
+    assert_eq!(shard.send(&["RPUSH list last", "INCRBY counter 100"]), "");
+    assert_eq!(shard.send(&["DBSIZE"]), "", "it names no key");
+    assert_eq!(shard.finish_long(), "1 11 100 111 2");
+    assert_eq!(shard.evaluations, 1);
+}
+
+#[test]
+fn a_second_long_write_waits_for_the_first_and_holds_nobody_else() {
+    let mut shard = Shard::new();
+    (0..100).for_each(|number| drop(shard.send(&[&format!("RPUSH other {}", number % 50)])));
+    assert_eq!([LONG, "LREM other 0 20", "INCR counter"].map(|line| shard.send(&[line])), ["", "", "1"]);
+    assert_eq!([shard.finish_long(), shard.finish_long()], ["1", "2"]);
+}
+
+#[test]
+fn a_script_whose_unnamed_key_was_written_runs_again_while_all_wait() {
+    let mut shard = Shard::new();
+    let script = "EVAL redis.call('lrem',KEYS[1],0,20);return(redis.call('incr','unnamed')) 1 list";
+    assert_eq!([script, "INCRBY unnamed 10"].map(|line| shard.send(&[line])), ["", "10"]);
+    assert_eq!(shard.finish_long(), "");
+    assert_eq!(shard.send(&["INCRBY unnamed 100"]), "");
+    assert_eq!(shard.finish_long(), "11 111");
+    assert_eq!([script, "INCR counter"].map(|line| shard.send(&[line])), ["", "1"], "its next call is overtaken again");
+}
+
+#[test]
+fn a_slow_script_that_was_outdated_is_not_overtaken_again() {
+    let mut shard = Shard::new();
+    let script = "EVAL redis.call('lrem',KEYS[1],0,20);return(redis.call('incr','unnamed')) 1 list";
+    assert_eq!([script, "INCRBY unnamed 10"].map(|line| shard.send(&[line])), ["", "10"]);
+    shard.leader.now_ms += limits::COMMAND_DEADLINE_MILLIS / 3;
+    assert_eq!([shard.finish_long(), shard.finish_long()], ["", "11"]);
+    assert_eq!([script, "INCR counter"].map(|line| shard.send(&[line])), ["", ""]);
+    assert_eq!(shard.finish_long(), "12 1");
+    assert_eq!([LONG, "INCR counter"].map(|line| shard.send(&[line])), ["", "2"], "other writes are");
+}
+
+#[test]
+fn a_blocked_client_gets_its_element_before_commands_that_were_held_back() {
+    let mut shard = Shard::new();
+    assert_eq!(["BRPOPLPUSH copy taken 0", "COPY list copy", "DEL copy"].map(|line| shard.send(&[line])), ["", "", ""]);
+    assert_eq!(shard.finish_long(), "1 99 1");
+}
+
+#[test]
+fn a_flush_waits_for_a_long_write_whatever_keys_it_names() {
+    let mut shard = Shard::new();
+    assert_eq!([LONG, "EVAL return(redis.call('flushall')) 1 other"].map(|line| shard.send(&[line])), ["", ""]);
+    assert_eq!(shard.finish_long(), "1 OK");
+}
+
+#[test]
+fn a_long_write_does_not_revive_a_key_whose_expiry_others_have_passed() {
+    let mut shard = Shard::new();
+    shard.send(&["PEXPIRE list 70"]);
+    shard.send(&["EVAL redis.call('lrem',KEYS[1],0,20);return(redis.call('persist',KEYS[1])) 1 list"]);
+    assert_eq!([shard.tick(), shard.tick(), shard.send(&["INCR counter"])], ["", "", "1"]);
+    assert_eq!(shard.finish_long(), "0");
+    assert_eq!(shard.send(&["LLEN list"]), "0");
+}
+
+#[test]
+fn a_script_that_counts_keys_sees_those_that_overtook_it() {
+    let mut shard = Shard::new();
+    shard.send(&["EVAL redis.call('lrem',KEYS[1],0,20);return(redis.call('dbsize')) 1 list"]);
+    assert_eq!(shard.send(&["SET new value"]), "OK");
+    assert_eq!([shard.finish_long(), shard.finish_long()], ["", "2"]);
+}
+
+#[test]
+fn values_that_are_created_side_by_side_have_ids_of_their_own() {
+    let mut shard = Shard::new();
+    let value = "v".repeat(2_000);
+    shard.send(&["COPY list copy"]);
+    assert_eq!(shard.send(&[&format!("RPUSH new {value}")]), "1");
+    assert_eq!(shard.finish_long(), "1");
+    assert_eq!(shard.send(&["LINDEX copy 0", "LINDEX new 0"]), format!("0 {value}"));
+}
+
+#[test]
+fn commands_that_are_held_back_keep_their_deadline() {
+    let mut shard = Shard::new();
+    assert_eq!([LONG, "RPUSH list last"].map(|line| shard.send(&[line])), ["", ""]);
+    let replies: String = (0..limits::COMMAND_DEADLINE_MILLIS / 50).map(|_| shard.tick()).collect();
+    assert_eq!(replies, "NotDone(Deadline)");
+}
+
+#[test]
+fn long_writes_in_a_row_pause_while_others_go_on() {
+    let mut shard = Shard::new();
+    shard.send(&[LONG, "LREM list 0 21"]);
+    (0..limits::ASIDE_TICKS_MAX).for_each(|_| drop(shard.tick()));
+    assert_eq!(shard.finish_long(), "1");
+    assert_eq!((shard.long.is_some(), shard.send(&["INCR counter"])), (false, "1".to_owned()));
+    (0..limits::ASIDE_PAUSE_TICKS).for_each(|_| drop(shard.tick()));
+    assert_eq!(shard.finish_long(), "1");
+}
+
+#[test]
+fn only_a_shard_that_is_held_without_a_break_pauses() {
+    let (mut pause, mut paused) = (super::Pause::default(), Vec::new());
+    for tick in 0..30 {
+        pause.count(tick != 5 && !pause.lasts(tick));
+        paused.extend(pause.begin_if_due(tick).then_some(tick));
+    }
+    assert_eq!(paused, [15, 16, 17, 27, 28, 29]);
+}
