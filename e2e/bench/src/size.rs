@@ -19,9 +19,9 @@ use std::{path::PathBuf, time::Duration};
 use strata_e2e::failure::Failure;
 use tokio::signal::unix::{SignalKind, signal};
 
-mod cluster;
+pub(crate) mod cluster;
 mod collections;
-mod disk;
+pub(crate) mod disk;
 mod expiry;
 mod figures;
 mod kvrocks;

@@ -67,7 +67,7 @@ async fn drive(load: Load, routes: Routes, measure: impl AsyncFnOnce(&Shared) ->
     let shared = Rc::new(Shared {
         load,
         seed: if matches!(load.work, Work::Get | Work::Set) { 0 } else { next_seed() },
-        zipf: (load.work == Work::Skewed).then(|| Zipf::over(routes.node(0).1)),
+        zipf: matches!(load.work, Work::Skewed { .. }).then(|| Zipf::over(routes.node(0).1)),
         routes: RefCell::new(Rc::new(routes)),
         ledger: Ledger::default(),
         noise: noise(1),

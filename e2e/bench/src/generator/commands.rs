@@ -13,8 +13,11 @@ pub enum Work {
     Set,
     /// GET of a random key that was set before.
     Get,
-    /// 95% GETs and 5% SETs of keys that follow a Zipf distribution, as in workload B of YCSB. Every node must serve all keys.
-    Skewed,
+    /// GETs and SETs of keys that follow a Zipf distribution, as in YCSB. Every node must serve all keys.
+    Skewed {
+        /// The share of GETs.
+        read_percent: u8,
+    },
     /// Commands that `;` separates, and that count as one. In them `K` is a random key, each `O` another one, `N` one of [`ELEMENTS`] numbers, `R` any number, and `V` a value.
     Commands(&'static str),
 }
@@ -93,8 +96,8 @@ impl Workload for Commands<'_> {
         let get = |out| encode(&[b"GET".as_slice(), &key_bytes(key)], out);
         match self.work {
             Work::Get => get(out),
-            Work::Skewed if self.rng.u8(..100) < 95 => get(out),
-            Work::Set | Work::Skewed => {
+            Work::Skewed { read_percent } if self.rng.u8(..100) < read_percent => get(out),
+            Work::Set | Work::Skewed { .. } => {
                 encode(&[b"SET".as_slice(), &key_bytes(key), value(self.noise, self.value_bytes, &mut self.rng)], out)
             }
             Work::Commands(_) => self.encode_template(key, out),

@@ -155,6 +155,34 @@ pub fn probe_disk(folder: &Path) -> Result<Duration, Failure> {
     probe().map_err(Failure::of(format!("probe {}", path.display())))
 }
 
+/// The least that a durable server does: one thread sends requests at an even rate, and another appends and syncs those that have gathered.
+/// Returns the times of the syncs, and of the requests. One long sync is rare among the former, and delays many of the latter.
+pub fn probe_syncs(folder: &Path, length: Duration, request_rate: u32) -> Result<(Latencies, Latencies), Failure> {
+    let (path, start, (sender, requests)) = (folder.join("probe"), Instant::now(), std::sync::mpsc::sync_channel(1 << 16));
+    let send = move || {
+        let times = (0..).map(|nth| start + Duration::from_secs(nth) / request_rate).take_while(|due| *due < start + length);
+        times.inspect(|due| wait::pace(*due)).try_for_each(|due| sender.send(due))
+    };
+    let serve = || -> std::io::Result<(Latencies, Latencies)> {
+        let (mut file, mut syncs, mut waits) = (std::fs::File::create(&path)?, Latencies::default(), Latencies::default());
+        while let Ok(first) = requests.recv() {
+            let (gathered, begun): (Vec<Instant>, _) = ([first].into_iter().chain(requests.try_iter()).collect(), Instant::now());
+            file.write_all(&[0x5a; 512])?;
+            file.sync_data()?;
+            syncs.add(begun.elapsed(), 1);
+            gathered.iter().for_each(|due| waits.add(due.elapsed(), 1));
+        }
+        std::fs::remove_file(&path).map(|()| (syncs, waits))
+    };
+    let served = std::thread::scope(|scope| {
+        scope.spawn(send);
+        let served = serve();
+        requests.iter().for_each(drop);
+        served
+    });
+    served.map_err(Failure::of(format!("probe {}", path.display())))
+}
+
 /// How many bytes a second a plain program writes to the disk of `folder`, the fsync at its end included.
 pub fn probe_writing(folder: &Path) -> Result<f64, Failure> {
     const MIB: usize = 1 << 20;

@@ -46,6 +46,18 @@ impl Sample {
         self.tally.rate()
     }
 
+    /// One sample of both, which followed each other.
+    #[must_use]
+    pub fn then(mut self, next: &Sample) -> Sample {
+        self.tally.operations += next.tally.operations;
+        self.tally.seconds += next.tally.seconds;
+        self.tally.errors.append(next.tally.errors.clone());
+        self.tally.latencies.append(&next.tally.latencies);
+        self.server_cpu_seconds += next.server_cpu_seconds;
+        self.client_cpu_seconds += next.client_cpu_seconds;
+        Sample { syncs: self.syncs.zip(next.syncs).map(|(first, second)| first + second), ..self }
+    }
+
     /// Whether more than one request in a hundred was refused, or none answered.
     pub fn is_spoiled(&self) -> bool {
         self.tally.errors.total() * 100 >= self.tally.operations

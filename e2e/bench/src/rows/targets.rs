@@ -22,7 +22,7 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
     (
         "loop_scaling",
         &[
-            "8 loops: at least 6x the predicted rate of one, at most 1.15x its CPU time per command",
+            "8 loops: at least 6x the predicted rate of one, and 5x with three replicas; at most 1.15x its CPU time per command",
             "the busiest loop at most 1.25/8 of all loops",
             "control and archiver at most 2% of the node each",
         ],
@@ -45,7 +45,9 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
             "reads at least 0.4x Valkey, GET without a pipeline 0.7x",
         ],
     ),
-    (rivals::latency::NAME, &[]),
+    (rivals::latency::NAME, &["the p99 of SET at most 3x the disk's p99 for a sync"]),
+    (rivals::sustained::NAME, &["one node: at least 1.3x Kvrocks's commands per CPU second"]),
+    (rivals::leaderboard::NAME, &["at least Kvrocks's commands per CPU second", "with --members 10000000: ZRANK under 2 ms"]),
     (rivals::skewed::NAME, &["at least 1.3x Kvrocks's commands per CPU second"]),
     (collections::NAME, &[]),
     (consumers::NAME, &["an XADD beside 1,000 consumers takes at most 1.5x the CPU time of one beside 10"]),

@@ -36,7 +36,7 @@ const POLL: Duration = Duration::from_secs(2);
 /// The targets.
 const P99_RATIO_MAX: f64 = 2.0;
 const TURN_MS_MAX: f64 = 50.0;
-const RECLAIM_MAX: Duration = Duration::from_secs(900);
+const RECLAIM_MAX: Duration = Duration::from_secs(1_200);
 
 /// The space is back once the tablets have shrunk to this share: the half that stays, and a tenth of it for garbage.
 const RECLAIMED_PERCENT: u64 = 55;

@@ -79,8 +79,8 @@ pub async fn measure(arguments: &Arguments, row: Row, programs: &[Program]) -> R
     let (strata, kvrocks) = (strata.as_ref(), kvrocks.as_ref());
     tell(&match row {
         Row::Disk => summary::disk(arguments.rows, strata, kvrocks),
-        Row::Gets => summary::random("gets", arguments.rows, 1.0, [strata, kvrocks], |results| results.gets.as_ref()),
-        Row::Overwrites => summary::random("overwrites", arguments.rows, 0.5, [strata, kvrocks], |results| results.overwrites.as_ref()),
+        Row::Gets => summary::random("gets", arguments.rows, 1.7, [strata, kvrocks], |results| results.gets.as_ref()),
+        Row::Overwrites => summary::random("overwrites", arguments.rows, 0.6, [strata, kvrocks], |results| results.overwrites.as_ref()),
         Row::Restart => summary::restart(arguments.rows, strata, kvrocks),
         _ => summary::load(arguments.rows, strata, kvrocks),
     });

@@ -3,9 +3,12 @@
 //! Each family gets new servers. They all run at once and are loaded in turn, so a measurement waits until none of them compacts.
 
 pub(crate) mod latency;
+pub(crate) mod leaderboard;
+mod limited;
 mod servers;
 pub(crate) mod skewed;
 mod summary;
+pub(crate) mod sustained;
 
 use super::families::{FAMILIES, KEYS};
 use crate::{
@@ -40,10 +43,10 @@ const STRING: [&str; 4] = FAMILIES[0];
 /// Like the [`FAMILIES`]. Its keys lie in different slots, so the cluster port refuses it.
 const TEN_KEYS: [&str; 4] = ["ten_keys", "SET K V", "MGET K O O O O O O O O O", "MSET K V O V O V O V O V O V O V O V O V O V"];
 
-/// The flags of the rows `rivals`, `rivals_latency` and `rivals_skewed`.
+/// The flags of the rows `rivals*`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RivalsSettings {
-    /// rivals*: the servers that are measured [default: all in `rivals`, otherwise standalone,kvrocks]
+    /// rivals*: the servers that are measured [default: all in `rivals`, otherwise standalone,kvrocks; `rivals_sustained` adds plain-port]
     #[arg(long, value_delimiter = ',')]
     servers: Vec<Kind>,
     /// rivals*, loop_*: another build of strata-node, which is measured too, as the server `baseline`.
@@ -55,10 +58,16 @@ pub struct RivalsSettings {
     /// rivals_latency: requests in a second.
     #[arg(long, default_value_t = 5_000, value_parser = value_parser!(u32).range(1..=1_000_000))]
     request_rate: u32,
-    /// rivals_skewed: the memory limit of each server, in MiB. The data is ten times as large.
+    /// rivals_leaderboard: members of the sorted set.
+    #[arg(long, default_value_t = 200_000, value_parser = value_parser!(u32).range(10..=100_000_000))]
+    members: u32,
+    /// rivals_sustained: how long each server is measured, in seconds.
+    #[arg(long, default_value = "600", value_parser = parse_seconds)]
+    sustained_seconds: Duration,
+    /// rivals_skewed, rivals_sustained: the memory limit of each server, in MiB. The data is ten times as large.
     #[arg(long, default_value_t = 256, value_parser = value_parser!(u64).range(128..=16_384))]
     skewed_memory_mib: u64,
-    /// rivals_skewed: how long each server fills its caches before the first round, in seconds.
+    /// rivals_skewed, rivals_sustained: how long each server fills its caches before the first round, in seconds.
     #[arg(long, default_value = "15", value_parser = parse_seconds)]
     skewed_warm_seconds: Duration,
 }
@@ -99,6 +108,12 @@ pub(crate) async fn rows(ground: &Ground) -> Result<(), Failure> {
     }
     if ground.wish.names(skewed::NAME) {
         skewed::measure(ground).await?;
+    }
+    if ground.wish.names(sustained::NAME) {
+        sustained::measure(ground).await?;
+    }
+    if ground.wish.names(leaderboard::NAME) {
+        leaderboard::measure(ground).await?;
     }
     Ok(())
 }

@@ -181,6 +181,8 @@ impl Driver {
             let (letter, rest) = part.split_at(1);
             let value = match letter {
                 "i" => number,
+                "b" => number % 2,
+                "d" => number % 10,
                 "o" => self.steps + 1,
                 "e" => self.steps + self.rng.u32(1..=self.size),
                 "a" => self.rng.u32(1..=self.size),

@@ -26,6 +26,9 @@ pub(crate) const ROWS: [(&str, Work); 2] = [("loop_scaling", Work::Set), ("loop_
 
 const SHARDS: u16 = 64;
 
+/// Commands in flight on each of 64 connections, for each loop of a node. A node with more cores has more clients, too.
+const DEPTH_PER_LOOP: usize = 16;
+
 /// The number of cores that the prediction is for.
 const CORES: f64 = 32.0;
 
@@ -103,6 +106,7 @@ fn figures(own: &[Threads], first: &[Threads]) -> String {
 
 /// Loads a new cluster, of another program if one is given.
 async fn measure(ground: &Ground, options: Options, work: Work, program: Option<&Path>) -> Result<Threads, Failure> {
+    let loops = options.settings.loops.first().copied().unwrap_or(1);
     let mut cluster = ProcessCluster::start(u64::from(SHARDS), options).await?;
     if let Some(program) = program {
         for node in cluster.indexes() {
@@ -113,7 +117,7 @@ async fn measure(ground: &Ground, options: Options, work: Work, program: Option<
     }
     cluster.bootstrap_archived().await?;
     cluster.spread_leaders().await?;
-    let load = Load { work, connections: 64, depth: 16, value_bytes: ground.wish.value_bytes };
+    let load = Load { work, connections: 64, depth: DEPTH_PER_LOOP * loops, value_bytes: ground.wish.value_bytes };
     let keys = if work == Work::Get { ground.wish.read_keys } else { ground.wish.write_keys };
     let (routes, processes) = (Routes::ask(endpoints(&cluster), keys).await?, cluster.processes());
     if work == Work::Get {

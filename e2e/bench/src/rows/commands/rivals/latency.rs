@@ -9,7 +9,7 @@ use super::{
 use crate::{
     Ground,
     generator::open_loop::{OpenLoop, Outcome},
-    measure::sample::median,
+    measure::{meter, sample::median},
     tell,
 };
 use strata_e2e::failure::Failure;
@@ -20,7 +20,7 @@ pub(crate) const NAME: &str = "rivals_latency";
 /// Minimum share of the request rate at which a server must answer. Below it, the latency only tells how long the queue has grown.
 const SUSTAINED_SHARE: f64 = 0.98;
 
-/// The row: for GET and for SET, a line for each server and for each pair.
+/// The row: for GET and for SET, a line for each server and for each pair. Then one for the disk alone.
 pub(super) async fn measure(ground: &Ground) -> Result<(), Failure> {
     let (settings, keys) = (&ground.wish.rivals, ground.wish.write_keys);
     let servers = Server::start_filled(ground, &settings.kinds(&[Kind::Standalone, Kind::Kvrocks]), STRING, keys).await?;
@@ -42,6 +42,11 @@ pub(super) async fn measure(ground: &Ground) -> Result<(), Failure> {
             tell(&format!("bench {NAME} {command} {ours}/{other} p99={ratio:.2} (lower is better; {} requests a second)", load.rate));
         }
     }
+    let probe = |_| meter::probe_syncs(ground.folder(), ground.wish.length, settings.request_rate);
+    let rounds = (0..ground.wish.rounds).map(probe).collect::<Result<Vec<_>, _>>()?;
+    let [p50, p99] = [0.5, 0.99].map(|share| median(rounds.iter().map(|(syncs, _)| syncs.quantile_ms(share)).collect()));
+    let wait = median(rounds.iter().map(|(_, waits)| waits.quantile_ms(0.99)).collect());
+    tell(&format!("bench {NAME} disk sync_p50={p50:.3}ms sync_p99={p99:.3}ms request_p99={wait:.3}ms (two threads, no server)"));
     Ok(())
 }
 

@@ -44,11 +44,17 @@ pub(super) enum Kind {
 impl Kind {
     /// Whether the figures of this server are divided by those of `other`.
     pub(super) fn is_compared_with(self, other: Kind) -> bool {
-        (!self.is_peer() && other.is_peer()) || (self, other) == (Kind::Standalone, Kind::Baseline)
+        (!self.is_peer() && other.is_peer())
+            || matches!((self, other), (Kind::Standalone, Kind::Baseline) | (Kind::PlainPort, Kind::ClusterPort))
     }
 
     pub(super) fn is_kvrocks(self) -> bool {
         matches!(self, Kind::Kvrocks | Kind::KvrocksFsync)
+    }
+
+    /// How often it stores the data.
+    pub(super) fn copies(self) -> usize {
+        if matches!(self, Kind::PlainPort | Kind::ClusterPort) { 3 } else { 1 }
     }
 
     fn is_peer(self) -> bool {
@@ -101,7 +107,7 @@ impl Server {
         Ok(())
     }
 
-    async fn start(kind: Kind, ground: &Ground) -> Result<Server, Failure> {
+    pub(super) async fn start(kind: Kind, ground: &Ground) -> Result<Server, Failure> {
         let folder = tempfile::tempdir_in(ground.folder()).map_err(Failure::of("make a folder"))?;
         let (side, running): (Side, Box<dyn Any>) = match kind {
             Kind::Standalone | Kind::Baseline => {

@@ -27,7 +27,7 @@ impl Summary {
             lines.push(format!("{head} mean={mean:.2} lowest={lowest:.2} ({load}; for each second of server CPU)"));
             if other.is_kvrocks() {
                 lines.push(format!("{head} below 1.0: {}", list(&ratios[..ratios.partition_point(|(ratio, _)| *ratio < 1.0)])));
-            } else if other == Kind::Baseline {
+            } else if matches!(other, Kind::Baseline | Kind::ClusterPort) {
                 lines.push(format!("{head} each: {}", list(&ratios)));
             } else if let Some((ratio, _)) = ratios.iter().find(|(_, load)| load == GET) {
                 lines.push(format!("{head} GET without a pipeline: {ratio:.2}"));

@@ -5,6 +5,7 @@
 //! | placeholder | number |
 //! | --- | --- |
 //! | `%i` | the new element |
+//! | `%b`, `%d` | its last bit, and its last digit |
 //! | `%o` | the oldest element |
 //! | `%e` | a random element from the oldest to the newest |
 //! | `%a` | a random element of the first fill |

@@ -2,10 +2,10 @@
 
 use super::{
     Driver, NAME, Times,
-    cases::{Fill, HASH, KEYS, LIST, RISING_SCORES, STREAM},
+    cases::{Fill, HASH, KEYS, LIST, RISING_SCORES, STREAM, fill},
     on_both, tell_times,
 };
-use crate::{Ground, tell};
+use crate::{Ground, measure::sample::median, tell};
 use std::{
     cell::Cell,
     time::{Duration, Instant},
@@ -26,6 +26,12 @@ const PIPELINES: [(&str, &str); 2] = [("pipeline_multi", "MULTI; SET k%a value; 
 const BESIDE_KEYS: &str = "zrank_beside_keys";
 const RANKED_MEMBERS: u32 = 2_000;
 
+/// A walk over the few keys that are left, right after all others were deleted.
+const AFTER_DELETIONS: &str = "scan_after_deletions";
+
+/// Maximum time of one call of that walk that is not marked, in milliseconds.
+const SCAN_MS_MAX: f64 = 5.0;
+
 /// Elements that stay, so that a removal is not the deletion of its key.
 const KEPT_ELEMENTS: u32 = 10;
 
@@ -33,16 +39,24 @@ const KEPT_ELEMENTS: u32 = 10;
 const DELIVERED_ENTRIES: u32 = 5_000;
 
 /// Name, fill and command of each removal.
-const REMOVALS: [(&str, Fill, &str); 5] = [
+const REMOVALS: [(&str, Fill, &str); 8] = [
     ("removal_zset", RISING_SCORES, "ZREMRANGEBYSCORE k 1 %n"),
     ("removal_consumer", STREAM, "XGROUP DELCONSUMER k g worker"),
     ("removal_list", LIST, "LTRIM k %n -1"),
+    ("removal_lrem_one", LIST, "LREM k 0 m%m"),
+    ("removal_lrem_tenth", fill("RPUSH k", "m%d"), "LREM k 0 m0"),
+    ("removal_lrem_half", fill("RPUSH k", "m%b"), "LREM k 0 m0"),
     ("removal_stream", STREAM, "XTRIM k MINID %i"),
     ("removal_key", HASH, "DEL k"),
 ];
 
 pub(super) fn names() -> Vec<&'static str> {
-    PIPELINES.iter().map(|pipeline| pipeline.0).chain([BESIDE_KEYS]).chain(REMOVALS.iter().map(|removal| removal.0)).collect()
+    PIPELINES
+        .iter()
+        .map(|pipeline| pipeline.0)
+        .chain([BESIDE_KEYS, AFTER_DELETIONS])
+        .chain(REMOVALS.iter().map(|removal| removal.0))
+        .collect()
 }
 
 /// Runs the chosen cases, and returns how many lines are marked.
@@ -56,6 +70,17 @@ pub(super) async fn run(ground: &Ground, peer_port: u16) -> Result<usize, Failur
     if settings.has(BESIDE_KEYS) {
         let (ours, peer) = on_both(ground, peer_port, async |port| rank_beside_keys(port, settings.surge, rounds).await).await?;
         marked += usize::from(tell_times(BESIDE_KEYS, RANKED_MEMBERS, "ZRANK k m%a", ours, peer));
+    }
+    if settings.has(AFTER_DELETIONS) {
+        let (ours, peer) = on_both(ground, peer_port, async |port| scan_after_deletions(port, settings.surge).await).await?;
+        let show = |times: &[f64]| {
+            let (middle, longest) = (median(times.to_vec()), times.iter().copied().fold(0.0, f64::max));
+            format!("calls={} first={:.2}ms median={middle:.2}ms longest={longest:.2}ms", times.len(), times[0])
+        };
+        let is_marked = ours.iter().any(|ms| *ms > SCAN_MS_MAX);
+        let mark = if is_marked { " SLOWER" } else { "" };
+        tell(&format!("bench {NAME} {AFTER_DELETIONS} size={} ours: {} peer: {}{mark}", settings.surge, show(&ours), show(&peer)));
+        marked += usize::from(is_marked);
     }
     for (name, fill, command) in REMOVALS.into_iter().filter(|removal| settings.has(removal.0)) {
         let measure = async |port: u16| {
@@ -94,6 +119,23 @@ async fn rank_beside_keys(port: u16, keys: u32, rounds: usize) -> Result<Times, 
     }
     times.sort_by(f64::total_cmp);
     Ok(Times { fresh_us, worn_us: times[times.len() / 2], settled_us: None })
+}
+
+/// The time of each call, in milliseconds.
+async fn scan_after_deletions(port: u16, deleted: u32) -> Result<Vec<f64>, Failure> {
+    const KEPT_KEYS: u32 = 5;
+    let mut driver = Driver::open(port, deleted).await?;
+    driver.fill(KEYS, deleted + KEPT_KEYS).await?;
+    driver.fill(fill("", "DEL k%i"), deleted).await?;
+    let (mut times, mut found, mut cursor) = (Vec::new(), 0, "0".to_owned());
+    while times.is_empty() || cursor != "0" {
+        let start = Instant::now();
+        let reply = driver.client.call(&format!("SCAN {cursor}")).await?;
+        times.push(start.elapsed().as_secs_f64() * 1e3);
+        let [next, keys] = reply.items() else { return Err(Failure::broken(format!("SCAN replied {reply}"))) };
+        (cursor, found) = (next.to_string(), found + keys.items().len());
+    }
+    Failure::unless(found == KEPT_KEYS as usize, || format!("SCAN found {found} of {KEPT_KEYS} keys")).map(|()| times)
 }
 
 /// The time of a removal, and the longest waits of another client from its start until some seconds after its reply.
