@@ -157,7 +157,10 @@ impl<T> ShardTurn<'_, T> {
         let queued = Queued { waiting_place, waiting_until_ms, woken_by, ..Queued::new(command, deadline_ms, offloaded.random) };
         match found {
             _ if !replica.is_serving() => self.cx.env.refuse(queued.command.token, NotDone::NotLeader(None)),
-            Ok(found) if replica.is_outdated(&self.cx, &offloaded, &queued, &found) => replica.repeat_overtaken(&mut self.cx, queued),
+            Ok(found) if replica.is_outdated(&self.cx, &offloaded, &queued, &found) => {
+                replica.writes.repeat_overtaken(queued, self.cx.env.now.monotonic_ms);
+                self.cx.touch(shard);
+            }
             Ok(Found { reply, evaluation, parts, .. }) if parts.is_empty() => {
                 let is_overtaken = offloaded.overtaking.is_some_and(|overtaking| overtaking.has_begun());
                 let hlc = if is_overtaken { replica.writes.hlc.next(self.cx.env.now_ms) } else { hlc };

@@ -15,13 +15,9 @@ use super::conflicts::{ReadKeys, WrittenKeys};
 use crate::{
     host::{
         ReplyRoom,
-        shard::{
-            context::LoopContext,
-            replica::Replica,
-            write::{
-                WriteState,
-                queue::{Queued, size},
-            },
+        shard::write::{
+            WriteState,
+            queue::{Queued, size},
         },
     },
     limits,
@@ -192,18 +188,15 @@ impl<T> WriteState<T> {
             written.note(effects);
         }
     }
-}
 
-impl<T> Replica<T> {
-    /// Has a write evaluated again whose result others have outdated, while everybody waits.
-    pub(super) fn repeat_overtaken(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>) {
-        if queued.deadline_ms < cx.env.now.monotonic_ms + limits::COMMAND_DEADLINE_MILLIS * 3 / 4 {
-            self.writes.slow_kinds.0.insert(SlowKinds::kind_of(&queued.command.call));
+    /// Has a write evaluated again whose result others have outdated, while everybody waits. `now_ms` is monotonic.
+    pub(super) fn repeat_overtaken(&mut self, queued: Queued<T>, now_ms: u64) {
+        if queued.deadline_ms < now_ms + limits::COMMAND_DEADLINE_MILLIS * 3 / 4 {
+            self.slow_kinds.0.insert(SlowKinds::kind_of(&queued.command.call));
         }
         // Its pipeline is among those that are held back, and blocked commands may be ahead of it.
-        self.writes.queue_bytes += size(&queued);
-        self.writes.held_back.commands.push_front(Queued { known: Known::WasOutdated, ..queued });
-        self.writes.release_held_back();
-        cx.touch(self.shard);
+        self.queue_bytes += size(&queued);
+        self.held_back.commands.push_front(Queued { known: Known::WasOutdated, ..queued });
+        self.release_held_back();
     }
 }

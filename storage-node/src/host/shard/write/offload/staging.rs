@@ -58,7 +58,8 @@ impl<T> Replica<T> {
         let Some(offloaded) = self.writes.offloaded.take_if(|_| is_ready) else { return self.writes.staged = Some(staged) };
         let Staged { queued, found, .. } = *staged;
         if self.is_outdated(cx, &offloaded, &queued, &found) {
-            return self.repeat_overtaken(cx, queued);
+            self.writes.repeat_overtaken(queued, cx.env.now.monotonic_ms);
+            return cx.touch(self.shard);
         }
         let hlc = self.writes.hlc.next(cx.env.now_ms);
         self.propose_evaluated(cx, (hlc, queued, found.reply), Evaluation { hlc, ..found.evaluation });
