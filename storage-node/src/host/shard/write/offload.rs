@@ -159,7 +159,6 @@ impl<T> ShardTurn<'_, T> {
             _ if !replica.is_serving() => self.cx.env.refuse(queued.command.token, NotDone::NotLeader(None)),
             Ok(found) if replica.is_outdated(&self.cx, &offloaded, &queued, &found) => {
                 replica.writes.repeat_overtaken(queued, self.cx.env.now.monotonic_ms);
-                self.cx.touch(shard);
             }
             Ok(Found { reply, evaluation, parts, .. }) if parts.is_empty() => {
                 let is_overtaken = offloaded.overtaking.is_some_and(|overtaking| overtaking.has_begun());
