@@ -1,7 +1,9 @@
 //! When the leader removes expired keys and unused payloads, and how many at a time.
 //!
 //! A backlog is removed in short steps, each after the previous one is applied, so that client commands get their turn in between. A base rate
-//! applies to an idle node. While clients write, expiry *yields*: it goes at half that rate, and keeps only one core busy at a time. On top of that, every new entry that clients add to the expiry index pays for its own removal, so expiry keeps up with them.
+//! applies to an idle node. While clients write, expiry *yields*: it goes at half that rate, and keeps only one core busy at a time.
+//!
+//! On top of the base rate, every new entry that clients add to the expiry index pays for its own removal, so expiry keeps up with them.
 
 use super::{
     maintenance::{Kept, Maintenance},
