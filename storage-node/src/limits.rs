@@ -168,6 +168,9 @@ pub const OVERTAKING_TRANSACTION_WORDS_MAX: usize = 8_192;
 /// The HLCs that a long write keeps for the ids of its new values when it is overtaken: half a millisecond.
 pub const OVERTAKEN_IDS_MAX: u64 = 1 << 15;
 
+/// A write that is outdated after running this long, in milliseconds, is too slow to be overtaken again: two runs would come near its deadline.
+pub const SLOW_WRITE_MILLIS_MIN: u64 = COMMAND_DEADLINE_MILLIS / 4;
+
 /// Maximum number of scripts and commands that a leader remembers as too slow to be overtaken. Beyond it, no write of the shard is.
 pub const SLOW_KINDS_MAX: usize = 256;
 

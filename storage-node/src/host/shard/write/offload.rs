@@ -52,7 +52,8 @@ use strata_kv::{
 pub(crate) struct Offloaded {
     /// The HLC of the command, which no other has.
     hlc: Hlc,
-    /// Until when it is waited for, in monotonic milliseconds.
+    /// Since when and until when it is waited for, in monotonic milliseconds.
+    begun_ms: u64,
     until_ms: u64,
     /// The seed of its random choices.
     random: u64,
@@ -158,7 +159,7 @@ impl<T> ShardTurn<'_, T> {
         match found {
             _ if !replica.is_serving() => self.cx.env.refuse(queued.command.token, NotDone::NotLeader(None)),
             Ok(found) if replica.is_outdated(&self.cx, &offloaded, &queued, &found) => {
-                replica.writes.repeat_overtaken(queued, self.cx.env.now.monotonic_ms);
+                replica.writes.repeat_overtaken(&mut self.cx, queued, offloaded.begun_ms);
             }
             Ok(Found { reply, evaluation, parts, .. }) if parts.is_empty() => {
                 let is_overtaken = offloaded.overtaking.is_some_and(|overtaking| overtaking.has_begun());
@@ -196,6 +197,7 @@ impl<T> Replica<T> {
         self.writes.held_back.hold_pipeline(&queued.command.room);
         self.writes.offloaded = Some(Offloaded {
             hlc,
+            begun_ms: cx.env.now.monotonic_ms,
             until_ms,
             random: queued.random,
             waiting_place: *waiting_place,

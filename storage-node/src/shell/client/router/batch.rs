@@ -324,10 +324,12 @@ impl Router {
             false if why != NotDone::Frozen && deadline::has_come(begun.sent.deadline) => return to_reply(port, attempts.give_up(why)),
             false => begun.sent.deadline,
         };
+        // A long write that its leader has sent back may end after the deadline, and those behind it have not been tried yet.
+        let may_end_late = batch.has_lacked_memory || (why == NotDone::Busy && !deadline::has_come(begun.sent.deadline));
         // Boxed, so that the future of every other command is small.
         let reply =
             Box::pin(self.retry_slot(port, (&begun.call, &mut attempts), begun.target.slot, deadline).instrument(span.clone())).await;
-        batch.is_moving = !deadline::has_come(deadline) || (batch.has_lacked_memory && !is_overdue(&reply));
+        batch.is_moving = !deadline::has_come(deadline) || (may_end_late && !is_overdue(&reply));
         let has_read = !begun.call.spec.is_write() && (batch.is_moving || !matches!(reply, Reply::Error(_)));
         if has_read && !batch.reread.contains(&begun.shard()) {
             batch.reread.push(begun.shard());

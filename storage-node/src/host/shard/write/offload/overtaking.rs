@@ -14,10 +14,13 @@
 use super::conflicts::{ReadKeys, WrittenKeys};
 use crate::{
     host::{
-        ReplyRoom,
-        shard::write::{
-            WriteState,
-            queue::{Queued, size},
+        NotDone, ReplyRoom,
+        shard::{
+            context::LoopContext,
+            write::{
+                WriteState,
+                queue::{Queued, size},
+            },
         },
     },
     limits,
@@ -44,7 +47,7 @@ pub(crate) enum Known {
     WasOutdated,
 }
 
-/// The kinds of writes that a leader lets nobody overtake, since one of them was outdated with too little time left to run again.
+/// The kinds of writes that a leader lets nobody overtake, since one of them was outdated after a long run.
 #[derive(Debug, Default)]
 pub(crate) struct SlowKinds(BTreeSet<u64>);
 
@@ -189,14 +192,33 @@ impl<T> WriteState<T> {
         }
     }
 
-    /// Has a write evaluated again whose result others have outdated, while everybody waits. `now_ms` is monotonic.
-    pub(super) fn repeat_overtaken(&mut self, queued: Queued<T>, now_ms: u64) {
-        if queued.deadline_ms < now_ms + limits::COMMAND_DEADLINE_MILLIS * 3 / 4 {
+    /// Has a write evaluated again whose result others have outdated, while everybody waits. Its first run began at `begun_ms`, which is monotonic.
+    pub(super) fn repeat_overtaken(&mut self, cx: &mut LoopContext<'_, T>, queued: Queued<T>, begun_ms: u64) {
+        let (now_ms, room) = (cx.env.now.monotonic_ms, queued.command.room.id());
+        let run_ms = now_ms - begun_ms;
+        if run_ms >= limits::SLOW_WRITE_MILLIS_MIN {
             self.slow_kinds.0.insert(SlowKinds::kind_of(&queued.command.call));
         }
+        let has_time = now_ms + 2 * run_ms <= queued.deadline_ms;
         // Its pipeline is among those that are held back, and blocked commands may be ahead of it.
         self.queue_bytes += size(&queued);
         self.held_back.commands.push_front(Queued { known: Known::WasOutdated, ..queued });
         self.release_held_back();
+        if !has_time {
+            self.send_back_pipeline(cx, room);
+        }
+    }
+
+    /// Refuses the queued commands of one pipeline, which the client's node then sends again with new deadlines. To halt their room would
+    /// refuse its commands for other shards, too.
+    fn send_back_pipeline(&mut self, cx: &mut LoopContext<'_, T>, room: usize) {
+        for queued in std::mem::take(&mut self.queue) {
+            if queued.command.room.id() == room {
+                self.queue_bytes -= size(&queued);
+                cx.env.refuse(queued.command.token, NotDone::Busy);
+            } else {
+                self.queue.push_back(queued);
+            }
+        }
     }
 }

@@ -58,7 +58,7 @@ impl<T> Replica<T> {
         let Some(offloaded) = self.writes.offloaded.take_if(|_| is_ready) else { return self.writes.staged = Some(staged) };
         let Staged { queued, found, .. } = *staged;
         if self.is_outdated(cx, &offloaded, &queued, &found) {
-            self.writes.repeat_overtaken(queued, cx.env.now.monotonic_ms);
+            self.writes.repeat_overtaken(cx, queued, offloaded.begun_ms);
             return cx.touch(self.shard);
         }
         let hlc = self.writes.hlc.next(cx.env.now_ms);

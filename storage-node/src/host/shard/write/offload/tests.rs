@@ -103,15 +103,29 @@ fn a_script_whose_unnamed_key_was_written_runs_again_while_all_wait() {
 }
 
 #[test]
-fn a_slow_script_that_was_outdated_is_not_overtaken_again() {
+fn a_slow_script_that_was_outdated_goes_back_with_its_pipeline_and_is_not_overtaken_again() {
     let mut shard = Shard::new();
     let script = "EVAL redis.call('lrem',KEYS[1],0,20);return(redis.call('incr','unnamed')) 1 list";
-    assert_eq!([script, "INCRBY unnamed 10"].map(|line| shard.send(&[line])), ["", "10"]);
-    shard.leader.now_ms += limits::COMMAND_DEADLINE_MILLIS / 3;
-    assert_eq!([shard.finish_long(), shard.finish_long()], ["", "11"]);
+    assert_eq!(shard.send(&[script, "INCR counter"]), "");
+    assert_eq!(["INCRBY unnamed 10", "RPUSH list last"].map(|line| shard.send(&[line])), ["10", ""]);
+    shard.leader.now_ms += limits::COMMAND_DEADLINE_MILLIS * 3 / 5;
+    assert_eq!(shard.finish_long(), "NotDone(Busy) NotDone(Busy) 101");
     assert_eq!([script, "INCR counter"].map(|line| shard.send(&[line])), ["", ""]);
-    assert_eq!(shard.finish_long(), "12 1");
+    shard.leader.now_ms += limits::COMMAND_DEADLINE_MILLIS * 3 / 5;
+    assert_eq!(shard.finish_long(), "11 1");
     assert_eq!([LONG, "INCR counter"].map(|line| shard.send(&[line])), ["", "2"], "other writes are");
+}
+
+#[test]
+fn a_quick_script_that_was_outdated_after_a_long_wait_runs_again_at_once() {
+    let mut shard = Shard::new();
+    let script = "EVAL redis.call('lrem',KEYS[1],0,21);return(redis.call('incr','unnamed')) 1 list";
+    assert_eq!([LONG, script].map(|line| shard.send(&[line])), ["", ""]);
+    shard.leader.now_ms += limits::COMMAND_DEADLINE_MILLIS * 3 / 5;
+    assert_eq!([shard.finish_long(), shard.send(&["INCRBY unnamed 10"])], ["1", "10"]);
+    shard.leader.now_ms += 50;
+    assert_eq!([shard.finish_long(), shard.finish_long()], ["", "11"]);
+    assert_eq!([script, "INCR counter"].map(|line| shard.send(&[line])), ["", "1"], "its next call is overtaken again");
 }
 
 #[test]
