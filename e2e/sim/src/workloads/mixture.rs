@@ -73,7 +73,8 @@ const COMMANDS: &[(&str, &[&str])] = &[
             "zunionstore 2 K K",
             "zrange 0 -1 withscores",
             "zrank E",
-            "del",
+            // A run has too few of these commands for a set to gain its parents and then lose every member by chance.
+            "multi ; del @ ; zadd @ 1 a 2 b 3 c 4 d 5 e 6 f 7 g 8 h 9 i 10 j ; zrem @ a b c d e f g h i j",
         ],
     ),
     (
