@@ -10,7 +10,7 @@ pub mod targets;
 use crate::{Ground, Wish, measure::sample, servers::found_product};
 use archive::{attach, ingest, load, load_growth, restore, slabs, tiering, worst_day};
 use commands::{collections, consumers, families, keyrange, queue, rivals, strings, transactions, walks, wear};
-use node::{blobs, cold, crowd, loops, quota, scrub, slow_disk, slowest_turn, traces, write_path};
+use node::{blobs, cold, crowd, loops, quota, scrub, slow_disk, slowest_turn, traces, training, write_path};
 use replication::{changes, moves, outrun, replicas, splits, standby};
 use strata_e2e::{
     failure::Failure,
@@ -156,6 +156,9 @@ async fn of_disks_and_buckets(ground: &mut Ground) -> Result<(), Failure> {
     }
     if ground.wish.has(slowest_turn::NAME) {
         slowest_turn::measure(ground).await?;
+    }
+    if ground.wish.names(training::NAME) {
+        training::run(ground).await?;
     }
     if ground.wish.has("write_amplification") {
         blobs::write_amplification(ground)?;

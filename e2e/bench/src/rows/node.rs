@@ -9,4 +9,5 @@ pub mod scrub;
 pub mod slow_disk;
 pub mod slowest_turn;
 pub mod traces;
+pub mod training;
 pub mod write_path;

@@ -4,7 +4,7 @@ use super::{
     archive::{slabs, tiering, worst_day},
     commands::{collections, consumers, families, keyrange, queue, rivals, transactions, wear},
     lab::{self, many_clusters, old_archive, plain_port, scale_out, skew},
-    node::{crowd, quota, scrub, slow_disk, traces, write_path},
+    node::{crowd, quota, scrub, slow_disk, traces, training, write_path},
     replication::{changes, outrun, splits, standby},
 };
 
@@ -104,6 +104,7 @@ pub(super) const ROWS: &[(&str, &[&str])] = &[
     (quota::NAME, &["a table at ten times its quota is held within 10%, and the p99 of another one at most doubles"]),
     (slow_disk::NAME, &["p99 is back within a minute"]),
     (traces::NAME, &["less than 3% more CPU time"]),
+    (training::NAME, &["none: it is the workload for profile-guided optimisation"]),
     ("copy_5g", &["p99 of other shards at most 1.5x that without a copy"]),
     (outrun::NAME, &["at most 1.5x the data is sent"]),
     (splits::PAUSE, &["longest latency at most 200 ms, files afterwards at most 1.2x their size"]),
@@ -135,7 +136,7 @@ pub fn help() -> String {
     format!(
         "Rows and their targets:\n{rows}\n\
          These run on the lab for up to an hour: {on_lab}.\n\
-         They, `crowd`, `worst_day`, `slabs_*` and `rivals*` run only where they are named. The rows of `size` print their targets.\n\n\
+         They, `crowd`, `training`, `worst_day`, `slabs_*` and `rivals*` run only where they are named. The rows of `size` print their targets.\n\n\
          Targets that `cargo test --workspace --test` measures:\n{tests}"
     )
 }
