@@ -117,7 +117,20 @@ fn end(outcome: Result<(), strata_node::cli::run::Failure>) -> ! {
     if let Err(error) = &outcome {
         fail(&**error);
     }
+    #[cfg(instrumented)]
+    write_profile();
     signal_hook::low_level::exit(i32::from(outcome.is_err()))
+}
+
+/// Writes the counters for profile-guided optimisation, which LLVM's runtime would do only in `exit`.
+#[cfg(instrumented)]
+#[expect(unsafe_code, reason = "that runtime has no binding")]
+fn write_profile() {
+    unsafe extern "C" {
+        safe fn __llvm_profile_write_file() -> std::ffi::c_int;
+    }
+    // It reports a failure on standard error itself.
+    __llvm_profile_write_file();
 }
 
 fn fail(error: &dyn std::error::Error) -> ExitCode {
