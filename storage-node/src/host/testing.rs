@@ -98,8 +98,17 @@ pub(super) fn tick(host: &mut Host<()>, millis: u64) -> Vec<String> {
 }
 
 /// Takes an event and all that follows from it. The log is written at once, and `perform` gets every other effect.
-pub(super) fn drive(host: &mut Host<()>, now_ms: u64, event: Event<()>, mut perform: impl FnMut(Effect<()>, &mut Vec<Event<()>>)) {
-    let mut events = vec![event];
+pub(super) fn drive(host: &mut Host<()>, now_ms: u64, event: Event<()>, perform: impl FnMut(Effect<()>, &mut Vec<Event<()>>)) {
+    drive_together(host, now_ms, vec![event], perform);
+}
+
+/// Like [`drive`], for events that arrive in one turn.
+pub(super) fn drive_together(
+    host: &mut Host<()>,
+    now_ms: u64,
+    mut events: Vec<Event<()>>,
+    mut perform: impl FnMut(Effect<()>, &mut Vec<Event<()>>),
+) {
     while !events.is_empty() {
         for effect in host.turn(Moment { monotonic_ms: now_ms, wall_ms: now_ms }, std::mem::take(&mut events)) {
             if let Effect::WriteLog { batch, id } = effect {

@@ -2,11 +2,11 @@
 
 use crate::{
     shard::{parse, words},
-    slabs::{all_old, fill, shard},
+    slabs::{all_old, ask, fill, shard},
 };
 use bytes::Bytes;
 use std::{cell::Cell, collections::BTreeSet, ops::Bound, sync::Arc};
-use strata_base::SlotRange;
+use strata_base::{Hlc, SlotRange};
 use strata_kv::{
     Failure, Family, Overlay, Read, ReadError, Reply, View, Visitor,
     command::{Call, scan::Tickets},
@@ -98,4 +98,17 @@ fn a_walk_sees_every_key_once_wherever_its_pages_end() {
         assert_eq!(walk(&shard, &cuts, true), (expected.clone(), 1), "{slots:?}, with slabs: {has_slabs}");
         assert_eq!(walk(&shard, &cuts, false).0, expected, "{slots:?}, with slabs: {has_slabs}");
     }
+}
+
+#[test]
+fn a_page_that_ends_among_deleted_keys_needs_a_tick_for_the_key_that_it_took_for_expired() {
+    let (mut shard, keyspace) = (shard(), Keyspace::of(SlotRange::ONE));
+    ask(&mut shard, "SET key value PX 100");
+    shard.facts.applied = shard.hlc;
+    let cuts = BTreeSet::from([[&keyspace.meta_key(b"key")[..], &[0]].concat().into()]);
+    let (cutting, mut overlay) = (Cutting { store: &shard.tablet, cuts: &cuts, count: Cell::new(0) }, Overlay::default());
+    let mut view = View::with_facts(&cutting, &mut overlay, Hlc::from_millis(shard.hlc.millis() + 1_000), shard.facts);
+    let Ok(Reply::Array(page)) = (Call { keyspace, ..parse("SCAN 0") }).try_evaluate(&mut view) else { panic!("it is no page") };
+    assert_eq!((words(&page[1]).as_str(), cutting.count.get()), ("", 1));
+    assert!(view.finish().needs_tick);
 }

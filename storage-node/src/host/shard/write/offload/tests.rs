@@ -3,14 +3,25 @@
 use crate::{
     host::{
         Command, DiskRead, DiskReadDone, Effect, Event, Outcome, ReplyRoom,
-        testing::{Leader, command, drive},
+        testing::{Leader, command, drive_together},
     },
     limits,
+    pipeline::retry::Tag,
 };
+use bytes::Bytes;
 use strata_base::SlotRange;
-use strata_kv::{Reply, command::Call, format::record::Keyspace};
+use strata_kv::{Reply, RequestId, command::Call, connection::transaction, format::record::Keyspace};
 
 const LONG: &str = "LREM list 0 20";
+
+/// A command of a client of its own.
+fn alone(call: Call) -> Command<()> {
+    Command { call: Call { keyspace: Keyspace::of(SlotRange::ONE), ..call }.into(), ..command("DBSIZE", 0) }
+}
+
+fn call(line: &str) -> Call {
+    Call::clone(&command(line, 0).call)
+}
 
 /// A leader with a list of 100 numbers, whose long writes end when the test says so.
 struct Shard {
@@ -30,10 +41,10 @@ impl Shard {
         shard
     }
 
-    /// Returns the replies that follow from an event, in one line.
-    fn take(&mut self, event: Event<()>) -> String {
+    /// Returns the replies that follow from the events of one turn, in one line.
+    fn take(&mut self, events: Vec<Event<()>>) -> String {
         let (mut replies, now_ms) = (Vec::new(), self.leader.now_ms);
-        drive(&mut self.leader.host, now_ms, event, |effect, events| match effect {
+        drive_together(&mut self.leader.host, now_ms, events, |effect, events| match effect {
             Effect::Prefetch(job) => events.push(Event::Prefetched(Box::new(job.perform(|| now_ms)))),
             Effect::Read(read) => assert!(self.long.replace(read).is_none(), "a shard has one long write at a time"),
             Effect::Done { outcome, .. } => replies.push(match outcome {
@@ -51,24 +62,26 @@ impl Shard {
     /// One client's pipeline.
     fn send(&mut self, lines: &[&str]) -> String {
         let room = ReplyRoom::default();
-        let in_pipeline = |line: &&str| {
-            let alone = command(line, 0);
-            let call = Call { keyspace: Keyspace::of(SlotRange::ONE), ..Call::clone(&alone.call) };
-            Command { room: room.clone(), call: call.into(), ..alone }
-        };
-        self.take(Event::Commands(lines.iter().map(in_pipeline).collect()))
+        let in_pipeline = |line: &&str| Command { room: room.clone(), ..alone(call(line)) };
+        self.take(vec![Event::Commands(lines.iter().map(in_pipeline).collect())])
     }
 
-    fn finish_long(&mut self) -> String {
+    /// Returns the result of the long write, which the leader has yet to hear.
+    fn evaluate_long(&mut self) -> Event<()> {
         let (long, now_ms) = (self.long.take().expect("a long write runs"), self.leader.now_ms);
         let DiskReadDone::Returned(returned) = long.perform(move || now_ms) else { panic!("it is a write") };
         self.evaluations += 1;
-        self.take(Event::DiskReadReturned(returned))
+        Event::DiskReadReturned(returned)
+    }
+
+    fn finish_long(&mut self) -> String {
+        let result = self.evaluate_long();
+        self.take(vec![result])
     }
 
     fn tick(&mut self) -> String {
         self.leader.now_ms += 50;
-        self.take(Event::Tick)
+        self.take(vec![Event::Tick])
     }
 }
 
@@ -89,6 +102,46 @@ fn a_second_long_write_waits_for_the_first_and_holds_nobody_else() {
     (0..100).for_each(|number| drop(shard.send(&[&format!("RPUSH other {}", number % 50)])));
     assert_eq!([LONG, "LREM other 0 20", "INCR counter"].map(|line| shard.send(&[line])), ["", "", "1"]);
     assert_eq!([shard.finish_long(), shard.finish_long()], ["1", "2"]);
+}
+
+#[test]
+fn a_write_that_was_too_long_for_the_loop_is_not_tried_there_beside_each_of_its_predecessors() {
+    let mut shard = Shard::new();
+    (0..100).for_each(|number| drop(shard.send(&[&format!("RPUSH second {number}"), &format!("RPUSH third {number}")])));
+    // With the flag it is short, so any further try would end it.
+    let script = "EVAL return(redis.call('get','flag')or(redis.call('lrem',KEYS[1],0,20))) 1 third";
+    assert_eq!([LONG, "LREM second 0 20", script, "SET flag short"].map(|line| shard.send(&[line])), ["", "", "", "OK"]);
+    assert_eq!([shard.finish_long(), shard.finish_long()], ["1", "1 short"]);
+}
+
+#[test]
+fn a_transaction_overtakes_unless_it_has_too_many_words_to_look_for_its_keys() {
+    let mut shard = Shard::new();
+    shard.send(&[LONG]);
+    let mut send_words = |count: usize| {
+        // No watched key, and one call. Each number follows the byte of a database.
+        let number = |number: usize| Bytes::from([&[0][..], &(number as u64).to_be_bytes()].concat());
+        let mut words = vec!["exec|write".into(), number(0), number(count - 3)];
+        words.extend(["EVAL", "return(redis.call('incr',KEYS[1]))", "1", "counter"].map(Bytes::from));
+        words.resize(count, "unused".into());
+        shard.take(vec![Event::Commands(vec![alone(transaction::call_of(&words).expect("a transaction"))])])
+    };
+    assert_eq!(send_words(limits::OVERTAKING_TRANSACTION_WORDS_MAX), "Array([Integer(1)])");
+    assert_eq!(send_words(limits::OVERTAKING_TRANSACTION_WORDS_MAX + 1), "");
+    assert_eq!(shard.finish_long(), "1 Array([Integer(2)])");
+}
+
+#[test]
+fn a_retry_that_waits_for_its_original_does_not_end_a_staged_write() {
+    let mut shard = Shard::new();
+    shard.leader.now_ms += limits::MARK_CLOCK_ERROR_MILLIS;
+    shard.leader.host.env().settings.effect_bytes_max = 1_000;
+    assert_eq!(shard.send(&["COPY list copy"]), "");
+    let id = RequestId { connection: 1, batch: 1, number: 0, sent_ms: shard.leader.now_ms };
+    let attempts = [false, true].map(|is_retry| Command { tag: Some(Tag { id, is_retry }), ..alone(call("INCRBY counter 7")) });
+    let result = shard.evaluate_long();
+    assert_eq!(shard.take(vec![result, Event::Commands(attempts.into())]), "7 7 1");
+    assert_eq!(shard.send(&["LLEN copy", "GET counter"]), "100 7");
 }
 
 #[test]
