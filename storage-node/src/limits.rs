@@ -304,8 +304,12 @@ pub const EXPIRY_STEP_RECORDS_MAX: usize = 2_000;
 /// Expiry steps and their prefetches in one tick, shared by the shards that have a backlog: about 25,000 keys a second.
 pub const EXPIRY_STEPS_PER_TICK: usize = 8;
 
-/// The size of a step while expiry yields to clients. Each has a prefetch of its own, if it needs one, on one thread.
-pub const EXPIRY_YIELDING_STEP_RECORDS: usize = 100;
+/// The size of a step while expiry yields to clients. Each has a prefetch of its own, if it needs one, on one thread. A write may wait for
+/// a step each time it changes threads.
+pub const EXPIRY_YIELDING_STEP_RECORDS: usize = 25;
+
+/// The same within collections. Their rows lie together and cost less, but each step passes those that earlier steps have removed.
+pub const EXPIRY_YIELDING_STEP_ROWS: usize = 100;
 
 /// The least share of one shard: a prefetch and a step.
 pub const EXPIRY_STEPS_PER_TICK_MIN: usize = 2;

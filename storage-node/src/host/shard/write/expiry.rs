@@ -42,6 +42,8 @@ pub(crate) struct Expiry {
     has_clients: bool,
     /// The ticks for which it still yields to the clients of its loop.
     yielding_ticks: u64,
+    /// Whether the last step has removed rows of a collection.
+    has_removed_rows: bool,
     /// The log index of the last step.
     last_index: u64,
     /// The earliest Unix time of a step, in milliseconds. It is 0 unless the HLC stands still, far ahead of the clock.
@@ -92,6 +94,7 @@ impl Expiry {
     /// The size of the next step.
     fn step_records(&self) -> usize {
         match self.is_yielding() {
+            true if self.has_removed_rows => limits::EXPIRY_YIELDING_STEP_ROWS,
             true => limits::EXPIRY_YIELDING_STEP_RECORDS,
             false => self.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX),
         }
@@ -114,7 +117,7 @@ impl Expiry {
     /// A step of a size, or a prefetch, has removed so many records and takes its part of the rate. A short step often ends at once, at a
     /// record that is not in memory, so it pays for what it did.
     fn charge(&mut self, size: usize, removed: usize) {
-        let records = if self.is_yielding() { removed.max(limits::EXPIRY_YIELDING_STEP_RECORDS / 10) } else { size };
+        let records = if self.is_yielding() { removed.max(self.step_records() / 10) } else { size };
         self.records_left = self.records_left.saturating_sub(records.min(limits::EXPIRY_STEP_RECORDS));
         self.owed_records = self.owed_records.saturating_sub(records);
     }
@@ -177,6 +180,7 @@ impl<T> Replica<T> {
         let has_more = match self.run_maintenance(cx, &Maintenance::Due(work)) {
             Some(Kept::Due(step)) => {
                 self.writes.expiry.charge(records, step.removed + step.fields + step.stale + step.reclaimed);
+                self.writes.expiry.has_removed_rows = step.fields + step.reclaimed > 0;
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
                 self.writes.expiry.last_index = self.writes.last_place.map_or(0, |place| place.index);
                 self.writes.expiry.first_held = self.writes.expiry.first_held.take().into_iter().chain(step.first_held).min();
@@ -200,5 +204,49 @@ impl<T> Replica<T> {
             self.writes.expiry.rest(cx.env.tick);
             self.writes.prefetches.release(Purpose::Expiry);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        host::{
+            Event,
+            testing::{Leader, command},
+        },
+        limits,
+    };
+    use strata_kv::Reply;
+
+    const RECORDS: usize = 2_000;
+
+    /// Counts the entries that the leader proposes by itself in two seconds, beside a client that writes in every tick.
+    fn steps_beside_client(leader: &mut Leader) -> usize {
+        const TICKS: usize = 40;
+        let applied = |leader: &Leader| leader.host.first_loop().replicas.values().map(|replica| replica.applied.index).sum::<u64>();
+        let before = applied(leader);
+        for _ in 0..TICKS {
+            leader.run("INCR counter");
+            leader.tick();
+        }
+        (applied(leader) - before) as usize - TICKS
+    }
+
+    #[test]
+    fn keys_expire_in_short_steps_while_clients_write() {
+        let mut leader = Leader::new();
+        let sets = (0..RECORDS).map(|number| command(&format!("SET key{number} value PX 100"), 0));
+        assert_eq!(leader.take(Event::Commands(sets.collect())).len(), RECORDS);
+        assert_eq!(steps_beside_client(&mut leader), RECORDS / limits::EXPIRY_YIELDING_STEP_RECORDS);
+        assert_eq!(leader.run("DBSIZE"), [Reply::Integer(1)]);
+    }
+
+    #[test]
+    fn the_rows_of_a_collection_go_in_longer_steps() {
+        let mut leader = Leader::new();
+        leader.run(&(0..RECORDS).fold("HSET hash".to_owned(), |line, number| format!("{line} field{number} value")));
+        assert_eq!(leader.run("DEL hash"), [Reply::Integer(1)]);
+        // The first step is a short one.
+        assert_eq!(steps_beside_client(&mut leader), 1 + RECORDS / limits::EXPIRY_YIELDING_STEP_ROWS);
     }
 }

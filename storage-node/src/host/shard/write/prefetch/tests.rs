@@ -274,7 +274,9 @@ fn beside_clients_a_backlog_goes_at_half_the_rate_and_by_one_reader() {
         leader.finish_prefetches();
         removed.push(before - leader.keys());
     }
-    assert!(removed.iter().rev().take(5).all(|keys| (half * 3 / 4..=half * 9 / 8).contains(keys)), "{removed:?}");
+    assert!(removed.iter().all(|keys| *keys <= half * 9 / 8), "{removed:?}");
+    // A tablet in memory stalls for some ticks after 500 entries.
+    assert!(removed.windows(5).any(|ticks| ticks.iter().all(|keys| *keys >= half * 3 / 4)), "{removed:?}");
 }
 
 #[test]
