@@ -56,6 +56,9 @@ pub struct Facts {
     pub is_overtaking: bool,
     /// Whether the command runs only to find out which records it reads.
     pub is_prefetch: bool,
+    /// Whether such a run ends, with [`ReadError::Cold`](crate::ReadError::Cold), before it changes the parents of a sorted set. They are
+    /// dear to search in the tablet, and few enough for the leader to have them cached.
+    pub stops_at_parents: bool,
     /// Who reads a value that lies apart and was last used before this time is to say so ([`Evaluation::used`]), in milliseconds since the Unix epoch; 0: nobody is.
     pub unused_before_ms: u64,
     /// Likewise for a value inside its record, where such records move into slabs. No later than `unused_before_ms`.
@@ -118,6 +121,7 @@ impl Default for Facts {
             script_clock: None,
             is_overtaking: false,
             is_prefetch: false,
+            stops_at_parents: false,
             unused_before_ms: 0,
             inline_unused_before_ms: 0,
         }

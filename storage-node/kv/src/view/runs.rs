@@ -9,7 +9,7 @@ use super::{
     sorted_sets::corrupt,
 };
 use crate::{
-    Failure, Span,
+    Failure, ReadError, Span,
     format::record::{Elements, Height, Kind, SCORED_BEGIN, SCORED_END, counter_key, order_of, split_scored_key},
     limits,
 };
@@ -71,6 +71,9 @@ impl View<'_> {
                 let all = Counter { begin: SCORED_BEGIN.to_vec(), members: set.len() };
                 self.cut_counter(&mut set, height, all)?;
             } else if set.counters(height) > 0 {
+                if height == Height::Parent && self.facts.stops_at_parents {
+                    return Err(ReadError::Cold.into());
+                }
                 for begin in self.count_changes(&mut set, height, &changes)? {
                     self.fit_counter(&mut set, height, &begin)?;
                 }

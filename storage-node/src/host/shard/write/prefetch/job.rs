@@ -157,37 +157,40 @@ impl PrefetchJob {
         (is_wanted, is_in_time): (&dyn Fn() -> bool, &dyn Fn() -> bool),
     ) {
         let (mut overlay, mut hlc) = (Overlay::default(), self.hlc);
-        let mut dry_run = |call: &QueuedCall, bytes_max: usize, may_read: &dyn Fn() -> bool| {
+        let mut dry_run = |call: &QueuedCall, head_bytes: Option<usize>, may_read: &dyn Fn() -> bool| {
             if !recorder.is_full() && overlay.bytes() <= limits::PREFETCH_BYTES_MAX && may_read() {
-                hlc = self.run_command(&While::new(recorder, may_read), &mut overlay, hlc, call, bytes_max).next(0);
+                hlc = self.run_command(&While::new(recorder, may_read), &mut overlay, hlc, call, head_bytes).next(0);
             }
         };
         if let Some((head, bytes_max)) = head_bytes.and_then(|bytes_max| calls.split_off_first().zip(Some(bytes_max))) {
             recorder.set_limit(bytes_max);
-            dry_run(head, bytes_max, is_wanted);
+            dry_run(head, head_bytes, is_wanted);
             recorder.set_limit(self.bytes_max);
         }
         while !calls.is_empty() && !recorder.is_full() && is_in_time() {
             for needs_dry_run in self.read_next_keys(recorder, calls, is_in_time) {
-                calls.split_off_first().filter(|_| needs_dry_run).into_iter().for_each(|call| dry_run(call, self.bytes_max, is_in_time));
+                calls.split_off_first().filter(|_| needs_dry_run).into_iter().for_each(|call| dry_run(call, None, is_in_time));
             }
         }
     }
 
-    /// Returns the last HLC that the command has taken.
+    /// Returns the last HLC that the command has taken. Only the one that the queue waits for has `head_bytes`.
     fn run_command(
         &self,
         reader: &dyn Read,
         overlay: &mut Overlay,
         hlc: Hlc,
         (call, random, request): &QueuedCall,
-        bytes_max: usize,
+        head_bytes: Option<usize>,
     ) -> Hlc {
+        let bytes_max = head_bytes.unwrap_or(self.bytes_max);
         // One record more than the event loop allows, which then sees for itself that the command is long.
         let records_max = 1 + if call.spec.is_write() { limits::WRITE_RECORDS_AT_ONCE } else { limits::RECORDS_AT_ONCE };
         // A reply can be far larger than its records: MGET may repeat a key, and a string may be sparse.
         let budget = ReadBudget::new(reader, records_max).keeping(bytes_max.max(limits::PREFETCH_BYTES_MIN).saturating_mul(2));
-        let facts = Facts { random: *random, request: *request, is_prefetch: true, ..self.facts };
+        // A command that lacks a parent after all is the next one that the queue waits for. A script or a transaction may have more to read.
+        let stops_at_parents = head_bytes.is_none() && matches!(call.spec.group, "sorted-set" | "geo");
+        let facts = Facts { random: *random, request: *request, is_prefetch: true, stops_at_parents, ..self.facts };
         let mut view = View::with_facts(&budget, overlay, hlc, facts);
         // Only a step needs the holds. Any other command will find its keys released.
         if matches!(call.spec.run, Run::Step(_)) {

@@ -3,9 +3,13 @@ use crate::host::{
     Event, Host, Outcome,
     testing::{command, drive, host_with_voters},
 };
-use strata_base::ShardId;
-use strata_engine::tablet::{RocksSettings, RocksTabletStore, TabletFamily};
-use strata_kv::{Reply, format::record::meta_key};
+use strata_base::{FeatureLevel, ShardId};
+use strata_engine::tablet::{MemoryTabletStore, RocksSettings, RocksTabletStore, TabletFamily, TabletRead, TabletStore};
+use strata_kv::{
+    Reply,
+    format::record::{Prefix, meta_key},
+};
+use strata_node_api::Catalog;
 
 const SHARD: ShardId = ShardId(1);
 
@@ -117,6 +121,36 @@ fn a_random_pop_reads_the_records_that_were_prefetched() {
         assert!(matches!(leader.run(["SPOP set".to_owned()])[..], [Reply::Bulk(_)]));
         assert!(leader.prefetches - before <= 1);
     }
+}
+
+#[test]
+fn parents_of_a_sorted_set_are_prefetched_only_for_the_command_that_the_queue_waits_for() {
+    const RUNS: u8 = 3;
+    const PARENTS: u8 = 4;
+    let mut leader = Leader::new();
+    let catalog = Catalog { feature_level: FeatureLevel::NEWEST, ..Catalog::default() };
+    leader.host.state_mut().routes.set_catalog(Arc::new(catalog));
+    let layout = &mut leader.host.shards().cx.env.settings.layout;
+    (layout.run_members_max, layout.parent_members_max) = (8, 128);
+    leader.run((0..1_000).map(|number| format!("ZADD set {number} member{number}")));
+    leader.tablet().flush().expect("it flushes");
+    leader.host.first_loop_mut().replicas.values_mut().for_each(|replica| replica.writes.counters.clear());
+    leader.send((0..100).map(|number| format!("ZADD set {}.5 member{}", number * 7 % 100 * 10, number * 10)));
+
+    let (results, empty) = (leader.perform_jobs(), MemoryTabletStore::default().create(SHARD, 1).expect("a tablet"));
+    let has_read = |section: u8, result: &Prefetched| {
+        let (read_set, mut has_read) = (result.read_set.over(empty.snapshot()), false);
+        let mut visit = |key: &[u8], _: &[u8]| {
+            has_read |= key[Prefix::BYTES] == section && matches!(read_set.get(TabletFamily::Data, key), Ok(Some(_)));
+            std::ops::ControlFlow::Continue(())
+        };
+        leader.tablet().scan(TabletFamily::Data, &[], &[0xff], &mut visit).expect("memory is readable");
+        has_read
+    };
+    assert!(results.len() > 1 && results.iter().all(|result| has_read(RUNS, result)));
+    assert!(has_read(PARENTS, &results[0]) && !results[1..].iter().any(|result| has_read(PARENTS, result)));
+    leader.deliver(results);
+    assert_eq!((leader.run([]), leader.offloaded), (vec![Reply::Integer(0); 100], 0));
 }
 
 #[test]
