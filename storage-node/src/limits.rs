@@ -174,6 +174,9 @@ pub const SLOW_WRITE_MILLIS_MIN: u64 = COMMAND_DEADLINE_MILLIS / 4;
 /// Maximum number of scripts and commands that a leader remembers as too slow to be overtaken. Beyond it, no write of the shard is.
 pub const SLOW_KINDS_MAX: usize = 256;
 
+/// For how long it remembers one, in milliseconds: its run may have been slow by chance, and all transactions are of one kind.
+pub const SLOW_KIND_MILLIS: u64 = 300_000;
+
 /// After long writes have held a shard for so many ticks in a row, the next one waits, so that expiry, tiering and the archive get a turn.
 pub const ASIDE_TICKS_MAX: u64 = 10;
 

@@ -178,6 +178,7 @@ impl<T> Replica<T> {
         self.writes.prefetches.drop_overdue(now);
         self.writes.tickets.age(now);
         self.writes.marks.age(now);
+        self.writes.slow_kinds.age(now);
         while let Some(queued) =
             self.writes.held_back.pop_overdue(now).or_else(|| self.writes.queue.pop_front_if(|front| front.deadline_ms <= now))
         {

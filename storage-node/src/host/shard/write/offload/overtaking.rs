@@ -25,7 +25,7 @@ use crate::{
     },
     limits,
 };
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use strata_base::{
     Hlc,
     planted::{Mistake, planted},
@@ -47,9 +47,9 @@ pub(crate) enum Known {
     WasOutdated,
 }
 
-/// The kinds of writes that a leader lets nobody overtake, since one of them was outdated after a long run.
+/// The kinds of writes that a leader lets nobody overtake, since one of them was outdated after a long run. Each is kept until a monotonic time.
 #[derive(Debug, Default)]
-pub(crate) struct SlowKinds(BTreeSet<u64>);
+pub(crate) struct SlowKinds(BTreeMap<u64, u64>);
 
 impl SlowKinds {
     /// The command, and the text or the name of its script.
@@ -59,7 +59,12 @@ impl SlowKinds {
     }
 
     pub(super) fn contains(&self, call: &Call) -> bool {
-        self.0.len() >= limits::SLOW_KINDS_MAX || (!self.0.is_empty() && self.0.contains(&SlowKinds::kind_of(call)))
+        self.0.len() >= limits::SLOW_KINDS_MAX || (!self.0.is_empty() && self.0.contains_key(&SlowKinds::kind_of(call)))
+    }
+
+    /// At each tick.
+    pub(crate) fn age(&mut self, now_ms: u64) {
+        self.0.retain(|_, until_ms| now_ms < *until_ms);
     }
 }
 
@@ -197,7 +202,7 @@ impl<T> WriteState<T> {
         let (now_ms, room) = (cx.env.now.monotonic_ms, queued.command.room.id());
         let run_ms = now_ms - begun_ms;
         if run_ms >= limits::SLOW_WRITE_MILLIS_MIN {
-            self.slow_kinds.0.insert(SlowKinds::kind_of(&queued.command.call));
+            self.slow_kinds.0.insert(SlowKinds::kind_of(&queued.command.call), now_ms + limits::SLOW_KIND_MILLIS);
         }
         let has_time = now_ms + 2 * run_ms <= queued.deadline_ms;
         // Its pipeline is among those that are held back, and blocked commands may be ahead of it.

@@ -156,7 +156,7 @@ fn a_script_whose_unnamed_key_was_written_runs_again_while_all_wait() {
 }
 
 #[test]
-fn a_slow_script_that_was_outdated_goes_back_with_its_pipeline_and_is_not_overtaken_again() {
+fn a_slow_script_that_was_outdated_goes_back_with_its_pipeline_and_is_not_overtaken_for_a_while() {
     let mut shard = Shard::new();
     let script = "EVAL redis.call('lrem',KEYS[1],0,20);return(redis.call('incr','unnamed')) 1 list";
     assert_eq!(shard.send(&[script, "INCR counter"]), "");
@@ -167,6 +167,10 @@ fn a_slow_script_that_was_outdated_goes_back_with_its_pipeline_and_is_not_overta
     shard.leader.now_ms += limits::COMMAND_DEADLINE_MILLIS * 3 / 5;
     assert_eq!(shard.finish_long(), "11 1");
     assert_eq!([LONG, "INCR counter"].map(|line| shard.send(&[line])), ["", "2"], "other writes are");
+    shard.finish_long();
+    shard.leader.now_ms += limits::SLOW_KIND_MILLIS;
+    shard.tick();
+    assert_eq!([script, "INCR counter"].map(|line| shard.send(&[line])), ["", "3"]);
 }
 
 #[test]
