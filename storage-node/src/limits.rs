@@ -311,8 +311,8 @@ pub const EXPIRY_STEPS_PER_TICK: usize = 8;
 /// a step each time it changes threads.
 pub const EXPIRY_YIELDING_STEP_RECORDS: usize = 25;
 
-/// The same within collections. Their rows lie together and cost less, but each step passes those that earlier steps have removed.
-pub const EXPIRY_YIELDING_STEP_ROWS: usize = 100;
+/// The same where such steps fall behind, and among the rows of collections: there each step passes those that earlier ones have removed.
+pub const EXPIRY_YIELDING_STEP_RECORDS_MAX: usize = 100;
 
 /// The least share of one shard: a prefetch and a step.
 pub const EXPIRY_STEPS_PER_TICK_MIN: usize = 2;

@@ -42,8 +42,10 @@ pub(crate) struct Expiry {
     has_clients: bool,
     /// The ticks for which it still yields to the clients of its loop.
     yielding_ticks: u64,
-    /// Whether the last step has removed rows of a collection.
-    has_removed_rows: bool,
+    /// Whether the last step has removed mostly rows of collections.
+    is_among_rows: bool,
+    /// The size of a yielding step beyond its minimum. Each step waits for its commit, so short ones may fall behind.
+    extra_records: usize,
     /// The log index of the last step.
     last_index: u64,
     /// The earliest Unix time of a step, in milliseconds. It is 0 unless the HLC stands still, far ahead of the clock.
@@ -94,10 +96,22 @@ impl Expiry {
     /// The size of the next step.
     fn step_records(&self) -> usize {
         match self.is_yielding() {
-            true if self.has_removed_rows => limits::EXPIRY_YIELDING_STEP_ROWS,
-            true => limits::EXPIRY_YIELDING_STEP_RECORDS,
+            true if self.is_among_rows => limits::EXPIRY_YIELDING_STEP_RECORDS_MAX,
+            true => limits::EXPIRY_YIELDING_STEP_RECORDS + self.extra_records,
             false => self.owed_records.clamp(limits::EXPIRY_STEP_RECORDS, limits::EXPIRY_STEP_RECORDS_MAX),
         }
+    }
+
+    /// Begins a tick with a base rate of so many records. Yielding steps grow if they have used less than half of the last one, or if clients
+    /// add more than they remove.
+    fn refill(&mut self, records: usize) {
+        const SHORTEST: usize = limits::EXPIRY_YIELDING_STEP_RECORDS;
+        let is_behind = self.is_active && (self.records_left > records / 2 || self.owed_records > SHORTEST);
+        self.extra_records = match is_behind {
+            true => (self.extra_records + SHORTEST).min(limits::EXPIRY_YIELDING_STEP_RECORDS_MAX - SHORTEST),
+            false => self.extra_records.saturating_sub(SHORTEST),
+        };
+        self.records_left = records;
     }
 
     /// The jobs of a step's prefetch. At full speed they read for several steps.
@@ -151,7 +165,7 @@ impl<T> Replica<T> {
         expiry.has_clients = false;
         expiry.yielding_ticks = if load.has_clients { limits::EXPIRY_TICKS } else { expiry.yielding_ticks.saturating_sub(1) };
         let steps = limits::EXPIRY_STEPS_PER_TICK.div_ceil(load.backlogs.max(1)).max(limits::EXPIRY_STEPS_PER_TICK_MIN);
-        expiry.records_left = steps * limits::EXPIRY_STEP_RECORDS / if expiry.yielding_ticks > 0 { 2 } else { 1 };
+        expiry.refill(steps * limits::EXPIRY_STEP_RECORDS / if expiry.yielding_ticks > 0 { 2 } else { 1 });
         if !expiry.is_active && cx.env.tick >= expiry.next_look_tick {
             // A payload is due when the millisecond of its deletion has passed. After clocks were set back, that may take hours. So each look
             // may end one millisecond, which is far slower than real time.
@@ -180,7 +194,7 @@ impl<T> Replica<T> {
         let has_more = match self.run_maintenance(cx, &Maintenance::Due(work)) {
             Some(Kept::Due(step)) => {
                 self.writes.expiry.charge(records, step.removed + step.fields + step.stale + step.reclaimed);
-                self.writes.expiry.has_removed_rows = step.fields + step.reclaimed > 0;
+                self.writes.expiry.is_among_rows = step.fields + step.reclaimed > step.removed + step.stale;
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
                 self.writes.expiry.last_index = self.writes.last_place.map_or(0, |place| place.index);
                 self.writes.expiry.first_held = self.writes.expiry.first_held.take().into_iter().chain(step.first_held).min();
@@ -209,12 +223,10 @@ impl<T> Replica<T> {
 
 #[cfg(test)]
 mod tests {
-    use crate::{
-        host::{
-            Event,
-            testing::{Leader, command},
-        },
-        limits,
+    use super::Expiry;
+    use crate::host::{
+        Event,
+        testing::{Leader, command},
     };
     use strata_kv::Reply;
 
@@ -237,7 +249,7 @@ mod tests {
         let mut leader = Leader::new();
         let sets = (0..RECORDS).map(|number| command(&format!("SET key{number} value PX 100"), 0));
         assert_eq!(leader.take(Event::Commands(sets.collect())).len(), RECORDS);
-        assert_eq!(steps_beside_client(&mut leader), RECORDS / limits::EXPIRY_YIELDING_STEP_RECORDS);
+        assert_eq!(steps_beside_client(&mut leader), RECORDS / 25);
         assert_eq!(leader.run("DBSIZE"), [Reply::Integer(1)]);
     }
 
@@ -247,6 +259,42 @@ mod tests {
         leader.run(&(0..RECORDS).fold("HSET hash".to_owned(), |line, number| format!("{line} field{number} value")));
         assert_eq!(leader.run("DEL hash"), [Reply::Integer(1)]);
         // The first step is a short one.
-        assert_eq!(steps_beside_client(&mut leader), 1 + RECORDS / limits::EXPIRY_YIELDING_STEP_ROWS);
+        assert_eq!(steps_beside_client(&mut leader), 1 + RECORDS / 100);
+    }
+
+    #[test]
+    fn a_few_rows_among_many_keys_make_no_step_longer() {
+        let mut leader = Leader::new();
+        for number in 0..RECORDS / 20 {
+            let due_ms = leader.now_ms as usize + 100 + number;
+            let sets = (0..19).map(|nth| format!("SET key{number}-{nth} value PXAT {due_ms}"));
+            let lines = sets.chain([format!("HSET hash{number} a 1 b 2"), format!("HPEXPIREAT hash{number} {due_ms} FIELDS 1 a")]);
+            leader.take(Event::Commands(lines.map(|line| command(&line, 0)).collect()));
+        }
+        assert!(steps_beside_client(&mut leader) >= RECORDS / 30);
+    }
+
+    /// The sizes of the steps in some ticks, each of which has time for so many, and in which clients add so many records.
+    fn sizes(expiry: &mut Expiry, steps_max: usize, added: usize) -> [usize; 5] {
+        std::array::from_fn(|_| {
+            expiry.refill(800);
+            let size = expiry.step_records();
+            for _ in 0..steps_max {
+                expiry.owed_records += added / steps_max;
+                if expiry.may_step(0) {
+                    expiry.charge(expiry.step_records(), expiry.step_records());
+                }
+            }
+            size
+        })
+    }
+
+    #[test]
+    fn steps_grow_while_commits_are_slow_or_clients_add_more_than_they_remove() {
+        let mut expiry = Expiry { is_active: true, yielding_ticks: 1, ..Expiry::default() };
+        assert_eq!(sizes(&mut expiry, 40, 0), [25; 5]);
+        assert_eq!(sizes(&mut expiry, 3, 0), [25, 50, 75, 100, 100]);
+        assert_eq!(sizes(&mut expiry, 40, 0), [100, 75, 50, 25, 25]);
+        assert_eq!(sizes(&mut expiry, 16, 480)[..2], [25, 50]);
     }
 }

@@ -309,8 +309,8 @@ fn beside_clients_a_backlog_goes_at_half_the_rate_and_by_one_reader() {
         removed.push(before - leader.keys());
     }
     assert!(removed.iter().all(|keys| *keys <= half * 9 / 8), "{removed:?}");
-    // A tablet in memory stalls for some ticks after 500 entries.
-    assert!(removed.windows(5).any(|ticks| ticks.iter().all(|keys| *keys >= half * 3 / 4)), "{removed:?}");
+    // A tablet in memory stalls for three ticks after 500 entries.
+    assert!(removed.iter().rev().take(10).filter(|keys| **keys >= half * 3 / 4).count() >= 7, "{removed:?}");
 }
 
 #[test]
