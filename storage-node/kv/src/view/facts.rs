@@ -57,7 +57,7 @@ pub struct Facts {
     /// Whether the command runs only to find out which records it reads.
     pub is_prefetch: bool,
     /// Whether such a run ends, with [`ReadError::Cold`](crate::ReadError::Cold), before it changes the parents of a sorted set. They are
-    /// dear to search in the tablet, and few enough for the leader to have them cached.
+    /// dear to search in the tablet, and so few that the leader usually has them in memory.
     pub stops_at_parents: bool,
     /// Who reads a value that lies apart and was last used before this time is to say so ([`Evaluation::used`]), in milliseconds since the Unix epoch; 0: nobody is.
     pub unused_before_ms: u64,

@@ -188,8 +188,9 @@ impl PrefetchJob {
         let records_max = 1 + if call.spec.is_write() { limits::WRITE_RECORDS_AT_ONCE } else { limits::RECORDS_AT_ONCE };
         // A reply can be far larger than its records: MGET may repeat a key, and a string may be sparse.
         let budget = ReadBudget::new(reader, records_max).keeping(bytes_max.max(limits::PREFETCH_BYTES_MIN).saturating_mul(2));
-        // A command that lacks a parent after all is the next one that the queue waits for. A script or a transaction may have more to read.
-        let stops_at_parents = head_bytes.is_none() && matches!(call.spec.group, "sorted-set" | "geo");
+        // A run that stops is undone, so later commands do not see it. These name their members, and read nothing after the parents.
+        // One that lacks a parent after all is the next that the queue waits for.
+        let stops_at_parents = head_bytes.is_none() && matches!(call.spec.name, "zadd" | "zincrby" | "zrem" | "geoadd");
         let facts = Facts { random: *random, request: *request, is_prefetch: true, stops_at_parents, ..self.facts };
         let mut view = View::with_facts(&budget, overlay, hlc, facts);
         // Only a step needs the holds. Any other command will find its keys released.

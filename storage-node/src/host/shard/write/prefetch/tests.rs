@@ -123,10 +123,8 @@ fn a_random_pop_reads_the_records_that_were_prefetched() {
     }
 }
 
-#[test]
-fn parents_of_a_sorted_set_are_prefetched_only_for_the_command_that_the_queue_waits_for() {
-    const RUNS: u8 = 3;
-    const PARENTS: u8 = 4;
+/// With a sorted set of 1,000 members that has runs and parents, of which none are cached.
+fn leader_of_ranked_set() -> Leader {
     let mut leader = Leader::new();
     let catalog = Catalog { feature_level: FeatureLevel::NEWEST, ..Catalog::default() };
     leader.host.state_mut().routes.set_catalog(Arc::new(catalog));
@@ -135,6 +133,23 @@ fn parents_of_a_sorted_set_are_prefetched_only_for_the_command_that_the_queue_wa
     leader.run((0..1_000).map(|number| format!("ZADD set {number} member{number}")));
     leader.tablet().flush().expect("it flushes");
     leader.host.first_loop_mut().replicas.values_mut().for_each(|replica| replica.writes.counters.clear());
+    leader
+}
+
+#[test]
+fn pops_of_a_pipeline_are_prefetched_one_behind_the_other() {
+    let mut leader = leader_of_ranked_set();
+    leader.send(std::iter::repeat_n("ZPOPMIN set".to_owned(), 20 * limits::PREFETCH_JOBS_MAX));
+    let results = leader.perform_jobs();
+    leader.deliver(results);
+    assert!(leader.replies.len() >= 20, "{} commands ran", leader.replies.len());
+}
+
+#[test]
+fn parents_of_a_sorted_set_are_prefetched_only_for_the_command_that_the_queue_waits_for() {
+    const RUNS: u8 = 3;
+    const PARENTS: u8 = 4;
+    let mut leader = leader_of_ranked_set();
     leader.send((0..100).map(|number| format!("ZADD set {}.5 member{}", number * 7 % 100 * 10, number * 10)));
 
     let (results, empty) = (leader.perform_jobs(), MemoryTabletStore::default().create(SHARD, 1).expect("a tablet"));
@@ -149,8 +164,11 @@ fn parents_of_a_sorted_set_are_prefetched_only_for_the_command_that_the_queue_wa
     };
     assert!(results.len() > 1 && results.iter().all(|result| has_read(RUNS, result)));
     assert!(has_read(PARENTS, &results[0]) && !results[1..].iter().any(|result| has_read(PARENTS, result)));
+    let before = leader.prefetches;
     leader.deliver(results);
     assert_eq!((leader.run([]), leader.offloaded), (vec![Reply::Integer(0); 100], 0));
+    // Each further prefetch brings a parent at least, and the leader keeps these.
+    assert!(leader.prefetches - before <= 1_000 / 64, "{} prefetches", leader.prefetches - before);
 }
 
 #[test]
