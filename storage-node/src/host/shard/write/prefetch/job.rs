@@ -148,7 +148,7 @@ impl PrefetchJob {
         ranges.into_iter().map(|range| range.is_none_or(|range| are_read[range].contains(&false))).collect()
     }
 
-    /// Runs commands in order over one overlay, so that each reads what it would read after those before it.
+    /// Runs commands in order over one overlay, so that each sees the effects of those before it, unless their run has stopped.
     fn run_commands(
         &self,
         recorder: &Recorder<'_>,

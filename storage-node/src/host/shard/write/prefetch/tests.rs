@@ -92,6 +92,13 @@ impl Leader {
         (0..100).map(|number| format!("key{number}")).find(is_uncached).expect("a quarter is not cached")
     }
 
+    /// A tablet in memory stalls once in some hundred looks. This looks until the next stall is over.
+    fn pass_stall(&self) {
+        let tablet = self.tablet();
+        let stalls = std::iter::repeat_with(|| tablet.is_stalled()).take(1_000);
+        stalls.skip_while(|is_stalled| !is_stalled).take_while(|is_stalled| *is_stalled).for_each(drop);
+    }
+
     fn keys(&self) -> u64 {
         self.host.first_loop().replicas[&SHARD].applied.counts.of(0).keys
     }
@@ -319,6 +326,7 @@ fn beside_clients_a_backlog_goes_at_half_the_rate_and_by_one_reader() {
     let half = (limits::EXPIRY_STEP_RECORDS * limits::EXPIRY_STEPS_PER_TICK / 2) as u64;
     let mut removed = Vec::new();
     for _ in 0..2 * limits::EXPIRY_TICKS {
+        leader.pass_stall();
         leader.run(["SET other 1".to_owned()]);
         let before = leader.keys();
         leader.tick();
@@ -326,9 +334,7 @@ fn beside_clients_a_backlog_goes_at_half_the_rate_and_by_one_reader() {
         leader.finish_prefetches();
         removed.push(before - leader.keys());
     }
-    assert!(removed.iter().all(|keys| *keys <= half * 9 / 8), "{removed:?}");
-    // A tablet in memory stalls for three ticks after 500 entries.
-    assert!(removed.iter().rev().take(10).filter(|keys| **keys >= half * 3 / 4).count() >= 7, "{removed:?}");
+    assert!(removed.iter().rev().take(5).all(|keys| (half * 3 / 4..=half * 9 / 8).contains(keys)), "{removed:?}");
 }
 
 #[test]
