@@ -317,6 +317,9 @@ pub const EXPIRY_YIELDING_STEP_RECORDS_MAX: usize = 100;
 /// The least share of one shard: a prefetch and a step.
 pub const EXPIRY_STEPS_PER_TICK_MIN: usize = 2;
 
+/// For so many entries that a batch adds to the expiry index, it pays for the removal of one more.
+pub const EXPIRY_OWED_PER_EXTRA_RECORD: usize = 8;
+
 /// Maximum number of removals that clients' writes can pay for in advance.
 pub const EXPIRY_OWED_RECORDS_MAX: usize = 10 * EXPIRY_STEP_RECORDS_MAX;
 

@@ -3,7 +3,8 @@
 //! A backlog is removed in short steps, each after the previous one is applied, so that client commands get their turn in between. A base rate
 //! applies to an idle node. While clients write, expiry *yields*: it goes at half that rate, and keeps only one core busy at a time.
 //!
-//! On top of the base rate, every new entry that clients add to the expiry index pays for its own removal, so expiry keeps up with them.
+//! Whatever the base rate, every new entry that clients add to the expiry index pays for a little more than its own removal. So a backlog
+//! shrinks however fast they write.
 
 use super::{
     maintenance::{Kept, Maintenance},
@@ -79,7 +80,8 @@ impl Expiry {
             let cost =
                 |change: &TabletChange| if let TabletChange::Put(TabletFamily::Due, _, value) = change { cost_of_entry(value) } else { 0 };
             let added: usize = changes.iter().map(cost).sum();
-            self.owed_records = (self.owed_records + added).min(limits::EXPIRY_OWED_RECORDS_MAX);
+            self.owed_records =
+                (self.owed_records + added + added / limits::EXPIRY_OWED_PER_EXTRA_RECORD).min(limits::EXPIRY_OWED_RECORDS_MAX);
         }
     }
 
@@ -102,11 +104,11 @@ impl Expiry {
         }
     }
 
-    /// Begins a tick with a base rate of so many records. Yielding steps grow if they have used less than half of the last one, or if clients
-    /// add more than they remove.
+    /// Begins a tick with a base rate of so many records. Yielding steps grow if they have used less than half of the last one, or have
+    /// used neither all of it nor kept up with clients.
     fn refill(&mut self, records: usize) {
         const SHORTEST: usize = limits::EXPIRY_YIELDING_STEP_RECORDS;
-        let is_behind = self.is_active && (self.records_left > records / 2 || self.owed_records > SHORTEST);
+        let is_behind = self.is_active && (self.records_left > records / 2 || (self.records_left > 0 && self.owed_records > SHORTEST));
         self.extra_records = match is_behind {
             true => (self.extra_records + SHORTEST).min(limits::EXPIRY_YIELDING_STEP_RECORDS_MAX - SHORTEST),
             false => self.extra_records.saturating_sub(SHORTEST),
@@ -129,11 +131,13 @@ impl Expiry {
     }
 
     /// A step of a size, or a prefetch, has removed so many records and takes its part of the rate. A short step often ends at once, at a
-    /// record that is not in memory, so it pays for what it did.
+    /// record that is not in memory, so it pays for what it did. Only that is taken from what clients owe, too, but always a little, so that
+    /// attempts without progress end.
     fn charge(&mut self, size: usize, removed: usize) {
-        let records = if self.is_yielding() { removed.max(self.step_records() / 10) } else { size };
+        let done = removed.max(self.step_records().min(limits::EXPIRY_STEP_RECORDS) / 10);
+        let records = if self.is_yielding() { done } else { size };
         self.records_left = self.records_left.saturating_sub(records.min(limits::EXPIRY_STEP_RECORDS));
-        self.owed_records = self.owed_records.saturating_sub(records);
+        self.owed_records = self.owed_records.saturating_sub(done);
     }
 
     fn rest(&mut self, tick: u64) {
@@ -296,5 +300,11 @@ mod tests {
         assert_eq!(sizes(&mut expiry, 3, 0), [25, 50, 75, 100, 100]);
         assert_eq!(sizes(&mut expiry, 40, 0), [100, 75, 50, 25, 25]);
         assert_eq!(sizes(&mut expiry, 16, 480)[..2], [25, 50]);
+    }
+
+    #[test]
+    fn steps_stay_short_while_they_reach_the_base_rate_beside_new_expiring_keys() {
+        let mut expiry = Expiry { is_active: true, yielding_ticks: 1, ..Expiry::default() };
+        assert_eq!(sizes(&mut expiry, 40, 160), [25; 5]);
     }
 }

@@ -338,6 +338,25 @@ fn beside_clients_a_backlog_goes_at_half_the_rate_and_by_one_reader() {
 }
 
 #[test]
+fn a_backlog_on_the_disk_shrinks_while_clients_add_expiring_keys_faster_than_the_base_rate() {
+    const ADDED: usize = 2_000;
+    let mut leader = Leader::new();
+    leader.run((0..20_000).map(|number| format!("SET key{number} 1 PX 100")));
+    leader.tablet().flush().expect("it flushes");
+    while leader.keys() == 20_000 {
+        leader.run(["SET key0 1 PX 100".to_owned()]);
+        leader.tick();
+        leader.finish_prefetches();
+    }
+    let before = leader.keys();
+    for tick in 0..6 {
+        leader.pass_stall();
+        leader.run((0..ADDED).map(|number| format!("SET new{tick}-{number} 1 EX 1000")));
+    }
+    assert!(leader.keys() < before, "{} keys, and {before} before", leader.keys());
+}
+
+#[test]
 fn a_string_command_gets_a_dry_run_where_its_value_lies_apart() {
     let mut leader = Leader::new();
     leader.run((0..100).map(|number| format!("SET key{number} {}", "v".repeat(if number % 2 == 0 { 1 } else { 2_000 }))));
