@@ -29,12 +29,15 @@ pub(crate) fn check_health(cx: &mut Context, cluster: &Cluster, node: usize) {
 
 /// A copy of a shard has arrived: its sender, if it led all the time, still has every entry that comes after `taken`.
 ///
-/// The exception is a receiver that was removed from the shard meanwhile: it will never ask for those entries.
+/// The exceptions are receivers that will never ask for those entries: one that was removed meanwhile, and one that got them from the log.
 pub(crate) fn check_snapshot(cx: &mut Context, cluster: &Cluster, node: usize, shard: ShardId, to: PeerId, taken: Option<(u64, u64)>) {
     let Some((term, applied)) = taken else { return };
     let Some(leader) = cluster.nodes[node].led(shard).filter(|leader| leader.term == term && leader.first_index > applied + 1) else {
         return;
     };
+    if leader.progress.iter().any(|member| member.peer == to && member.matched + 1 >= leader.first_index) {
+        return;
+    }
     let (copy, first) = (format!("a copy of shard {shard} up to entry {applied}"), leader.first_index);
     if leader.members.iter().any(|member| member.peer == to) {
         cx.fail(Check::Liveness.says(format!("{copy} arrived for member {to}, and the log of node {node} begins with {first}")));

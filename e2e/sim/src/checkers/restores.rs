@@ -165,7 +165,9 @@ fn last_write(store: &MemoryObjects, shard: &ShardPlan) -> Result<u64, Box<dyn s
             let bytes = store.peek(&layout().key(Name::Log(at.incarnation, at.life, at.seq))).ok_or("a log object is gone")?;
             let (footer, runs) = log_object::decode(&bytes, at)?;
             for entry in footer.runs.iter().zip(runs).filter(|(run, _)| run.shard == step.run.shard).flat_map(|(_, entries)| entries) {
-                if (step.from..=step.to).contains(&entry.index) && !entry.payload.is_empty() && entry.hlc > hlc {
+                // A document may advance it too: it repeats the last HLC that its leader has proposed, perhaps in vain and in an earlier term.
+                let has_commands = strata_kv::format::entry::Entry::hlc_of(&entry.payload).is_some();
+                if (step.from..=step.to).contains(&entry.index) && has_commands && entry.hlc > hlc {
                     (index, hlc) = (entry.index, entry.hlc);
                 }
             }
