@@ -15,6 +15,7 @@ use crate::{
     limits,
 };
 use bytes::Bytes;
+use std::collections::VecDeque;
 use strata_base::planted::{Mistake, planted};
 use strata_kv::{
     Reply, RequestId, Round,
@@ -83,6 +84,17 @@ pub(crate) struct Pending<T> {
 pub(super) fn size<T>(queued: &Queued<T>) -> usize {
     const OVERHEAD: usize = 128;
     OVERHEAD + queued.command.call.wrappers.iter().chain(&queued.command.call.arguments).map(Bytes::len).sum::<usize>()
+}
+
+/// Removes the commands whose deadline has come. They may stand behind younger ones, since those that have waited elsewhere return to the front.
+pub(super) fn take_overdue<T>(commands: &mut VecDeque<Queued<T>>, now_ms: u64) -> VecDeque<Queued<T>> {
+    let is_overdue = |queued: &Queued<T>| queued.deadline_ms <= now_ms;
+    if !commands.iter().any(is_overdue) {
+        return VecDeque::new();
+    }
+    let (overdue, others) = commands.drain(..).partition(is_overdue);
+    *commands = others;
+    overdue
 }
 
 impl<T> Replica<T> {
@@ -179,9 +191,7 @@ impl<T> Replica<T> {
         self.writes.tickets.age(now);
         self.writes.marks.age(now);
         self.writes.slow_kinds.age(now);
-        while let Some(queued) =
-            self.writes.held_back.pop_overdue(now).or_else(|| self.writes.queue.pop_front_if(|front| front.deadline_ms <= now))
-        {
+        for queued in self.writes.held_back.take_overdue(now).into_iter().chain(take_overdue(&mut self.writes.queue, now)) {
             self.writes.queue_bytes -= size(&queued);
             cx.env.refuse(queued.command.token, NotDone::Deadline);
         }

@@ -19,7 +19,7 @@ use crate::{
             context::LoopContext,
             write::{
                 WriteState,
-                queue::{Queued, size},
+                queue::{Queued, size, take_overdue},
             },
         },
     },
@@ -140,9 +140,8 @@ impl<T> HeldBack<T> {
         self.rooms.entry(room.id()).or_insert_with(|| room.clone());
     }
 
-    /// The next one whose deadline has come.
-    pub(crate) fn pop_overdue(&mut self, now_ms: u64) -> Option<Queued<T>> {
-        self.commands.pop_front_if(|first| first.deadline_ms <= now_ms)
+    pub(crate) fn take_overdue(&mut self, now_ms: u64) -> VecDeque<Queued<T>> {
+        take_overdue(&mut self.commands, now_ms)
     }
 }
 

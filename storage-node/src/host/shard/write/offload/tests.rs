@@ -1,5 +1,6 @@
 //! Who overtakes a long write, and what becomes of that write.
 
+use super::Queued;
 use crate::{
     host::{
         Command, DiskRead, DiskReadDone, Effect, Event, Outcome, ReplyRoom,
@@ -233,6 +234,20 @@ fn commands_that_are_held_back_keep_their_deadline() {
     assert_eq!([LONG, "RPUSH list last"].map(|line| shard.send(&[line])), ["", ""]);
     let replies: String = (0..limits::COMMAND_DEADLINE_MILLIS / 50).map(|_| shard.tick()).collect();
     assert_eq!(replies, "NotDone(Deadline)");
+}
+
+#[test]
+fn a_command_keeps_its_deadline_behind_a_younger_one() {
+    // The second one names no key, so that the others stay in the queue.
+    for long in [LONG, "EVAL return(redis.call('lrem','list',0,20)) 0"] {
+        let mut shard = Shard::new();
+        assert_eq!([long, "RPUSH list young"].map(|line| shard.send(&[line])), ["", ""]);
+        let old = Queued::new(alone(call("RPUSH list old")), shard.leader.now_ms + 100, 0);
+        shard.leader.host.first_loop_mut().replicas.values_mut().next().expect("it has a shard").writes.push(old);
+        assert_eq!(shard.send(&["RPUSH list last"]), "");
+        assert_eq!([shard.tick(), shard.tick()], ["", "NotDone(Deadline)"]);
+        assert_eq!(shard.finish_long(), "1 100 101");
+    }
 }
 
 #[test]
