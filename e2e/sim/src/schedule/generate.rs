@@ -9,7 +9,7 @@ mod swarm;
 mod upkeep;
 
 use super::{
-    fault::{Disaster, Loss, Work},
+    fault::{Loss, Work},
     options::{ArchiveBound, CommandBound, LONG_PLEDGE_MILLIS, Options},
     run::Run,
 };
@@ -76,8 +76,6 @@ impl Run {
         features::draw_applications(&mut options, &mut faults, planted, &mut root.fork());
         bad_luck::draw_amnesia(&mut options, &swarm, &mut faults, planted, &mut root.fork());
         bad_luck::draw_disaster(&mut options, &mut losses, planted, &mut root.fork());
-        // Nobody corrects the wrong clock of a lone survivor, whose time then runs at the rate of its monotonic one.
-        options.time_is_sound &= !(options.disaster == Some(Disaster::MajorityForgets) && options.skew_stays && swarm.skew_millis > 0);
         bad_luck::draw_bare_quorum(&options, &swarm, &mut faults, planted, &mut root.fork());
         bad_luck::draw_clocks_back(&mut options, &swarm, &mut faults, planted, &mut root.fork());
         options.abandons_archive = planted.is_some_and(Planted::needs_new_archive);
