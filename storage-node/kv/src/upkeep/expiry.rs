@@ -79,6 +79,8 @@ pub struct Step {
     pub stale: usize,
     /// Records removed that nothing named any more; a range counts for [`limits::RANGE_COST`].
     pub reclaimed: usize,
+    /// Side records removed, such as those of locks and of ONCE.
+    pub sides: usize,
     /// When the next step has something to do, in milliseconds since the Unix epoch: not later than now where the budget was not enough,
     /// `None` where nothing is due within the horizon. The payloads of keys that this step removed are due besides.
     pub next_due_ms: Option<u64>,
@@ -204,7 +206,10 @@ fn run_task(view: &mut View<'_>, due_ms: u64, task: &Task, left: &mut Budget, st
         Task::Fields(meta_key) if waits_for_source(view)? => step.stale += usize::from(view.drop_if_stale(due_ms, Due::Fields(meta_key))?),
         Task::Key(meta_key) if view.expire(due_ms, meta_key)? => step.removed += 1,
         Task::Key(_) => step.stale += 1,
-        Task::Side(key) => view.remove_side(key.clone(), due_ms)?,
+        Task::Side(key) => {
+            view.remove_side(key.clone(), due_ms)?;
+            step.sides += 1;
+        }
         Task::Fields(meta_key) => {
             left.records = before;
             match view.expire_fields(due_ms, meta_key, left)? {
@@ -245,6 +250,18 @@ mod tests {
             (from, removed) = (step.resume_at, removed + step.removed);
         }
         removed
+    }
+
+    #[test]
+    fn a_step_counts_the_side_records_that_it_removes() {
+        let (tablet, mut overlay) = (MapStore::default(), Overlay::default());
+        let facts = Facts { level: strata_base::FeatureLevel::NEWEST, ..Facts::default() };
+        let mut view = View::with_facts(&tablet, &mut overlay, Hlc::from_millis(1_000), facts);
+        command::parse("ONCE client 1 INCR k".split(' ').map(Bytes::from).collect()).expect("it is well-formed").evaluate(&mut view);
+        drop(view.finish());
+        let mut view = View::with_facts(&tablet, &mut overlay, Hlc::from_millis(1 << 40), facts);
+        let step = remove_due(&mut view, Work::of(3)).expect("a map is always readable");
+        assert_eq!((step.sides, step.removed), (1, 0));
     }
 
     #[test]

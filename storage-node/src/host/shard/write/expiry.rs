@@ -4,7 +4,7 @@
 //! applies to an idle node. While clients write, expiry *yields*: it goes at half that rate, and keeps only one core busy at a time.
 //!
 //! Whatever the base rate, every new entry that clients add to the expiry index pays for a little more than its own removal. So a backlog
-//! shrinks however fast they write.
+//! shrinks while they add less than one full step for each commit.
 
 use super::{
     maintenance::{Kept, Maintenance},
@@ -197,8 +197,8 @@ impl<T> Replica<T> {
         let work = Work { from, horizon_ms: 0, keeps_foreign, ..Work::of(records) };
         let has_more = match self.run_maintenance(cx, &Maintenance::Due(work)) {
             Some(Kept::Due(step)) => {
-                self.writes.expiry.charge(records, step.removed + step.fields + step.stale + step.reclaimed);
-                self.writes.expiry.is_among_rows = step.fields + step.reclaimed > step.removed + step.stale;
+                self.writes.expiry.charge(records, step.removed + step.fields + step.stale + step.reclaimed + step.sides);
+                self.writes.expiry.is_among_rows = step.fields + step.reclaimed > step.removed + step.stale + step.sides;
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
                 self.writes.expiry.last_index = self.writes.last_place.map_or(0, |place| place.index);
                 self.writes.expiry.first_held = self.writes.expiry.first_held.take().into_iter().chain(step.first_held).min();
