@@ -168,3 +168,6 @@ async fn locate(source: &Source, kept: &mut Option<Window>, position: Hlc, query
     }
     Err(Found::Lost(lost))
 }
+
+#[cfg(test)]
+mod tests;

@@ -179,11 +179,11 @@ impl Window {
             return Search::Done(Err(Found::Pending));
         }
         let horizon_ms = if self.scope == Scope::Near { query.after.millis() + STREAM_HEARTBEAT_MS } else { u64::MAX };
-        // The asker's index may lag far behind its HLC. A parent's log that ends before the window would look unarchived for ever,
-        // because no later run shows a hole in it.
-        let known = query.index.map(|index| index.max(parents_end(&past, query.after)));
+        // The asker's index may lag far behind its HLC, and an anchor may be a grandparent's. A parent's log that ends before the window would
+        // look unarchived for ever, because no later run shows a hole in it.
+        let passed = parents_end(&past, query.after);
         loop {
-            let (until_ms, otherwise) = match known.max(self.anchor(&past)) {
+            let (until_ms, otherwise) = match query.index.max(self.anchor(&past)).map(|index| index.max(passed)) {
                 None => (self.position.millis(), Search::NoAnchor),
                 Some(index) if index >= query.last => return Search::Done(Err(Found::Entries(query.last, Vec::new()))),
                 Some(index) => match (self.chain(&past, index, query), self.behind_hole(&past, index)) {
