@@ -34,6 +34,9 @@ impl Scope<'_> {
         self.check_added()?;
         let pieces = self.pieces();
         let base = self.base(&pieces)?;
+        if base.is_none() {
+            self.check_freed()?;
+        }
         let start = base.as_ref().map_or(self.start(), |(_, document)| document.at);
         let (mut steps, torn) = contiguous(&pieces, start.index);
         let reached = steps.last().map_or(start.index, |step| step.to);
@@ -247,6 +250,18 @@ impl Scope<'_> {
             return Err(PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms: *target_ms });
         }
         Ok(())
+    }
+
+    /// Of an expired incarnation only the origin of its child is left. That bears a time above the floor if clocks were set back.
+    fn check_freed(&self) -> Result<(), PlanError> {
+        let is_expired = |at: &ParentReference| self.survey.incarnations.get(at).is_some_and(IncarnationSurvey::is_expired);
+        let origin = self.past.iter().rfind(|stretch| stretch.parent.as_ref().is_some_and(is_expired)).and_then(|child| child.origin);
+        match (self.target, origin.map(|origin| origin.cut.hlc.millis())) {
+            (&Target::Time(target_ms), Some(earliest_ms)) if target_ms < earliest_ms => {
+                Err(PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Without a base the shard began empty. Where a later checkpoint knows more than the log reaches, the log's beginning is gone.

@@ -12,7 +12,7 @@ use crate::{
         documents::{Document, ShardDocument},
         layout::{Layout, Name},
     },
-    restore::{Options, Plan, Planner, Target},
+    restore::{Options, Plan, PlanError, Planner, Target},
     story::restore,
     testing::{at, layout, owner, place},
     verify::{Depth, Verifier},
@@ -180,6 +180,28 @@ fn descendants_without_checkpoints_keep_their_origin_past_its_backup_and_the_flo
         model.run(12, false);
         model.check();
         model.restore(&model.now.clone());
+    }
+}
+
+#[test]
+fn a_time_above_the_floor_in_a_freed_parent_is_too_early() {
+    for has_checkpoints in [false, true] {
+        let mut model = Model::new();
+        (0..12).for_each(|_| model.live_a_day(true));
+        let origin = model.now.clone();
+        model.restore(&origin);
+        // Retention sees clocks that were set back by a month. Entries keep their later times.
+        model.now.ms -= 30 * DAY_MS;
+        model.trim(model.floor_ms());
+        model.now.ms += 10 * DAY_MS;
+        model.trim(model.floor_ms());
+        model.now.ms = origin.ms;
+        model.live_a_day(has_checkpoints);
+
+        let plan = |ms| model.world.plan(Target::Time(ms), Options::default()).0;
+        let refusal = plan(origin.ms - 2 * DAY_MS);
+        assert!(matches!(refusal, Err(PlanError::TooEarly { earliest_ms, .. }) if earliest_ms == origin.ms), "{refusal:?}");
+        assert_eq!(plan(origin.ms).map(|plan| plan.last_write().millis()), Ok(origin.ms));
     }
 }
 
