@@ -193,6 +193,7 @@ impl<T> Replica<T> {
         self.writes.slow_kinds.age(now);
         for queued in self.writes.held_back.take_overdue(now).into_iter().chain(take_overdue(&mut self.writes.queue, now)) {
             self.writes.queue_bytes -= size(&queued);
+            self.pass_on(queued.woken());
             cx.env.refuse(queued.command.token, NotDone::Deadline);
         }
         self.refuse_overdue_reads(cx);

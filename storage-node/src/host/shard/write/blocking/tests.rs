@@ -156,3 +156,17 @@ fn a_consumer_that_comes_back_with_memory_wakes_the_next() {
     assert_eq!(leader.run("XGROUP SETID s g 0"), [Reply::OK]);
     assert_eq!(leader.take(Event::Commands(vec![command(read, 1)])).len(), 2);
 }
+
+#[test]
+fn a_woken_command_that_is_overdue_wakes_the_next() {
+    let mut leader = Leader::new();
+    assert!(leader.run_many("BLPOP q 2").is_empty());
+    let replica = leader.host.first_loop_mut().replicas.get_mut(&SHARD).expect("it is there");
+    replica.wake_at(replica.writes.waiting.lines.first().cloned().expect("they wait"));
+    replica.writes.queue[0].deadline_ms = 0;
+    assert!(leader.tick().is_empty());
+    assert_eq!(
+        (leader.host.first_loop().replicas[&SHARD].writes.waiting.commands.len(), leader.in_vain()),
+        (WAITERS - 1, WAITERS as u64 + 1)
+    );
+}
