@@ -3,15 +3,15 @@
 //! A backlog is removed in short steps, each after the previous one is applied, so that client commands get their turn in between. A base rate
 //! applies to an idle node. While clients write, expiry *yields*: it goes at half that rate, and keeps only one core busy at a time.
 //!
-//! Whatever the base rate, every new entry that clients add to the expiry index pays for a little more than its own removal. So a backlog
-//! shrinks while they add less than one full step for each commit.
+//! Whatever the base rate, every new entry that clients add to the expiry index pays for a little more than its own removal. If they add
+//! more than one full step for each commit, steps no longer wait for each other.
 
 use super::{
     maintenance::{Kept, Maintenance},
     prefetch::Purpose,
 };
 use crate::{
-    host::shard::{context::LoopContext, replica::Replica},
+    host::shard::{context::LoopContext, raft::memory, replica::Replica},
     limits,
 };
 use bytes::Bytes;
@@ -130,6 +130,11 @@ impl Expiry {
         self.is_active && applied >= self.last_index && (self.records_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
     }
 
+    /// Whether clients owe more than the largest step removes.
+    fn is_outrun(&self) -> bool {
+        self.owed_records > limits::EXPIRY_STEP_RECORDS_MAX
+    }
+
     /// A step of a size, or a prefetch, has removed so many records and takes its part of the rate. A short step often ends at once, at a
     /// record that is not in memory, so it pays for what it did. Only that is taken from what clients owe, too, but always a little, so that
     /// attempts without progress end.
@@ -185,9 +190,15 @@ impl<T> Replica<T> {
         !matches!(self.run_maintenance(cx, &find), Some(Kept::Due(step)) if step.next_due_ms.is_none())
     }
 
+    /// Whether a step may begin before the previous one is applied.
+    fn may_expire_ahead(&self, cx: &LoopContext<'_, T>) -> bool {
+        self.writes.expiry.is_outrun() && memory::has_room_to_catch_up(self, &cx.env.settings)
+    }
+
     /// Takes the next step, if the rate allows one.
     pub(crate) fn expire_due(&mut self, cx: &mut LoopContext<'_, T>) {
-        if !self.writes.expiry.may_step(self.applied.index) || self.writes.prefetches.is_running(Purpose::Expiry) {
+        let may_step = self.writes.expiry.may_step(self.applied.index) || self.may_expire_ahead(cx);
+        if !may_step || self.writes.prefetches.is_running(Purpose::Expiry) {
             return;
         }
         let keeps_foreign = super::trim::keeps_foreign_keys(self, cx);
@@ -208,7 +219,11 @@ impl<T> Replica<T> {
                     // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
                     self.writes.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.writes.hlc.millis().to_be_bytes()));
                 }
-                step.next_due_ms.is_some_and(|due_ms| due_ms <= self.writes.expiry.step_ms(cx.env.now_ms))
+                let has_more = step.next_due_ms.is_some_and(|due_ms| due_ms <= self.writes.expiry.step_ms(cx.env.now_ms));
+                if has_more && self.may_expire_ahead(cx) && !cx.shared.preempted.contains(&self.shard) {
+                    cx.shared.preempted.push(self.shard);
+                }
+                has_more
             }
             None if self.writes.prefetches.is_running(Purpose::Expiry) => {
                 self.writes.expiry.charge(limits::EXPIRY_STEP_RECORDS, 0);
@@ -228,9 +243,12 @@ impl<T> Replica<T> {
 #[cfg(test)]
 mod tests {
     use super::Expiry;
-    use crate::host::{
-        Event,
-        testing::{Leader, command},
+    use crate::{
+        clock::Moment,
+        host::{
+            Effect, Event,
+            testing::{Leader, command},
+        },
     };
     use strata_kv::Reply;
 
@@ -276,6 +294,35 @@ mod tests {
             leader.take(Event::Commands(lines.map(|line| command(&line, 0)).collect()));
         }
         assert!(steps_beside_client(&mut leader) >= RECORDS / 30);
+    }
+
+    #[test]
+    fn the_backlog_stays_bounded_while_clients_add_several_steps_for_each_commit() {
+        const KEYS_PER_COMMIT: usize = 2 * RECORDS;
+        let (mut leader, mut written, mut sizes) = (Leader::new(), Vec::new(), Vec::new());
+        for commit in 0..40 {
+            leader.now_ms += 50;
+            let now = Moment { monotonic_ms: leader.now_ms, wall_ms: leader.now_ms };
+            let sets = (0..KEYS_PER_COMMIT).map(|number| command(&format!("SET {commit}-{number} v PX 10"), 0));
+            let mut events: Vec<_> = written.drain(..).chain([Event::Tick, Event::Commands(sets.collect())]).collect();
+            // The disk reads at once, and takes a tick for a write.
+            while !events.is_empty() || leader.host.first_loop().has_work() {
+                for effect in leader.host.turn(now, std::mem::take(&mut events)) {
+                    match effect {
+                        Effect::Prefetch(job) => events.push(Event::Prefetched(Box::new(job.perform(|| now.monotonic_ms)))),
+                        Effect::WriteLog { batch, id } => {
+                            leader.host.env().log.writable().write(batch).expect("memory takes it");
+                            written.push(Event::LogWritten(id));
+                        }
+                        _ => {}
+                    }
+                }
+            }
+            sizes.extend(leader.host.first_loop().replicas.values().map(|replica| replica.applied.counts.total().keys as usize));
+        }
+        let largest = |sizes: &[usize]| sizes.iter().copied().max().unwrap_or(0);
+        let (earlier, later) = sizes.split_at(25);
+        assert!(largest(later) >= KEYS_PER_COMMIT && largest(later) <= largest(earlier), "{sizes:?}");
     }
 
     /// The sizes of the steps in some ticks, each of which has time for so many, and in which clients add so many records.
