@@ -4,7 +4,6 @@ use super::archive;
 use crate::{
     models::cluster::Cluster,
     runtime::Context,
-    schedule::fault::Disaster,
     time::{EPOCH_MILLIS, MILLI},
     violation::{Check, Violation},
 };
@@ -115,9 +114,7 @@ impl ReplicaChecker {
         };
         let content = content(&tablet, replica);
         let ahead = replica.hlc.millis().saturating_sub(EPOCH_MILLIS + cx.now() / MILLI);
-        // Nobody corrects the wrong clock of a lone survivor, whose time then runs at the rate of its monotonic one.
-        let was_alone = cx.options.disaster == Some(Disaster::MajorityForgets) && cx.options.skew_stays && cluster.changes_members;
-        if cx.options.time_is_sound && !was_alone && ahead > AHEAD_MILLIS_MAX {
+        if cx.options.time_is_sound && !cluster.has_lost_time && ahead > AHEAD_MILLIS_MAX {
             return Err(Check::Clock.says(format!("shard {shard} on node {node} lives {ahead} ms ahead of the true time")));
         }
         // Behind all databases lie side records, and what the shard knows of its segments.

@@ -25,6 +25,8 @@ pub(crate) struct Cluster {
     pub(crate) changes_members: bool,
     /// Whether the archive may be ahead of all volumes: they went back to an older state, or another cluster writes to it.
     pub(crate) are_volumes_old: bool,
+    /// Whether a majority has lost its memory beside a wrong clock. Nobody corrects a lone survivor, whose time runs on by its monotonic clock.
+    pub(crate) has_lost_time: bool,
 }
 
 /// The cluster and the incarnation that the nodes belong to.
@@ -65,6 +67,7 @@ impl Cluster {
             // Operators move replicas to wherever there is room.
             changes_members: run.faults.iter().any(|timed| timed.fault.changes_members()) || options.has_room_to_move(),
             are_volumes_old: false,
+            has_lost_time: false,
         }
     }
 

@@ -138,6 +138,7 @@ fn majority_forgets(sim: &mut Simulation) -> Result<(), Violation> {
     sim.cx.tell(format!("the volumes of the nodes {victims:?} are rolled back"));
     let Simulation { cx, cluster, control, workloads, faults, .. } = sim;
     cluster.changes_members = true;
+    cluster.has_lost_time = cluster.nodes.iter().enumerate().any(|(nth, node)| !victims.contains(&nth) && node.skew_ms != 0);
     for node in &victims {
         faults.disks.forget(cx, cluster, control, &mut workloads.clients, *node, (Amnesia::RolledBack, SECOND));
     }
