@@ -38,6 +38,8 @@ pub struct ClusterClock {
     times: Heard,
     /// Since when the own wall clock is far from the median of all, in monotonic milliseconds.
     wall_wrong_since: Option<u64>,
+    /// Since when this time is far ahead of what the others tell, in monotonic milliseconds.
+    ahead_since: Option<u64>,
     /// Whether more than half of the nodes had a part in this time. Before, it is a guess by wall clocks, and told to nobody.
     is_agreed: bool,
     /// How often it was stepped.
@@ -54,6 +56,9 @@ const SAMPLE_AGE_MILLIS_MAX: u64 = 4_000;
 /// For how long a wall clock is far from the others until it counts as wrong, in milliseconds: where all are set at once, each node sees its own first.
 const WALL_PATIENCE_MILLIS: u64 = 1_000;
 
+/// For how long other nodes must go on telling an earlier time until it is adopted, in milliseconds. Messages that have waited arrive in less.
+const STEP_BACK_PATIENCE_MILLIS: u64 = 300;
+
 const _: () = assert!(SAMPLE_AGE_MILLIS_MAX / SLEW_DIVISOR < limits::CLOCK_SKEW_MILLIS_MAX as u64, "what is old may be off by its drift");
 
 impl ClusterClock {
@@ -67,6 +72,7 @@ impl ClusterClock {
             walls: Heard::new(),
             times: Heard::new(),
             wall_wrong_since: None,
+            ahead_since: None,
             is_agreed: false,
             steps: 0,
         }
@@ -106,6 +112,7 @@ impl ClusterClock {
             self.offset_ms += (self.wall_median(now) - self.offset_ms).clamp(-limit, forward_limit);
             let is_wrong = !is_near(self.skew_ms(now), 0);
             self.wall_wrong_since = is_wrong.then(|| self.wall_wrong_since.unwrap_or(now.monotonic_ms));
+            self.ahead_since = self.is_far_ahead_of(self.agreed(now)).then(|| self.ahead_since.unwrap_or(now.monotonic_ms));
             // What is left of a division by ten counts the next time.
             self.slewed_at = now.monotonic_ms - elapsed % SLEW_DIVISOR;
         }
@@ -149,8 +156,8 @@ impl ClusterClock {
 
     /// For a node that leads nothing: time that is far from that of the others is set, since slewing would take ten times as long as it is off.
     pub fn step(&mut self, now: Moment) {
-        if !self.is_in_time(now) {
-            (self.offset_ms, self.slewed_at, self.last_ms) = (self.agreed(now), now.monotonic_ms, 0);
+        if !self.is_in_time(now) && !self.may_be_misled(now) {
+            (self.offset_ms, self.slewed_at, self.last_ms, self.ahead_since) = (self.agreed(now), now.monotonic_ms, 0, None);
             self.steps += 1;
         }
     }
@@ -172,6 +179,17 @@ impl ClusterClock {
             self.is_agreed = !nodes.is_empty() && 2 * (with_us + own) > nodes.len();
         }
         self.is_agreed
+    }
+
+    /// Whether this time may only seem ahead. A message that has waited in a network or an inbox tells an old time, and its sender may be gone.
+    fn may_be_misled(&self, now: Moment) -> bool {
+        let is_repeated = |heard_at: u64| self.ahead_since.is_some_and(|since| heard_at >= since + STEP_BACK_PATIENCE_MILLIS);
+        let mut samples = self.times.values().chain(self.walls.values()).filter(|(_, at)| is_fresh(now, *at));
+        self.is_far_ahead_of(self.agreed(now)) && samples.any(|(sample, at)| self.is_far_ahead_of(*sample) && !is_repeated(*at))
+    }
+
+    fn is_far_ahead_of(&self, offset_ms: i64) -> bool {
+        self.offset_ms - offset_ms > limits::CLOCK_SKEW_MILLIS_MAX
     }
 
     /// Whether nobody is heard any more.
@@ -295,16 +313,23 @@ mod tests {
         }
         assert!(!clock.may_lead(later(100, 3_600_000)), "its shards' time is an hour ahead");
         assert!(!clock.may_lead(later(200, 0)), "its wall clock was mended, its shards' time was not");
-        clock.step(later(200, 0));
-        assert!(clock.may_lead(later(200, 0)));
-        assert_eq!(clock.now_ms(later(300, 0)), START.wall_ms + 300);
+        for millis in [200, 400, 600] {
+            clock.now_ms(later(millis, 0));
+            [1, 2].into_iter().for_each(|store| clock.hear(later(millis, 0), StoreId(store), later(millis, 0).wall_ms));
+            clock.step(later(millis, 0));
+        }
+        assert!(clock.may_lead(later(600, 0)));
+        assert_eq!(clock.now_ms(later(700, 0)), START.wall_ms + 700);
     }
 
     /// Whether a clock that heard these nodes, each with what its wall clock is off, takes its time for that of a cluster of these.
     fn is_agreed(heard: &[(u64, i64)], nodes: &[u64], after_millis: u64) -> bool {
         let mut clock = ClusterClock::new(START);
-        heard.iter().for_each(|(store, off)| clock.hear(START, StoreId(*store), later(0, *off).wall_ms));
-        let now = later(after_millis, 0);
+        for millis in [0, 200, 400, 600] {
+            heard.iter().for_each(|(store, off)| clock.hear(later(millis, 0), StoreId(*store), later(millis, *off).wall_ms));
+            clock.now_ms(later(millis, 0));
+        }
+        let now = later(600 + after_millis, 0);
         clock.step(now);
         clock.is_agreed(now, &nodes.iter().map(|store| StoreId(*store)).collect())
     }
@@ -355,15 +380,34 @@ mod tests {
     #[test]
     fn a_node_that_starts_takes_the_time_of_those_that_live_and_not_that_of_the_wall_clocks() {
         let mut clock = ClusterClock::new(later(0, 3_600_000));
-        let (now, nodes) = (later(100, 3_600_000), (1..=3).map(StoreId).collect());
-        for store in [1, 2] {
-            clock.hear(now, StoreId(store), now.wall_ms);
-            clock.hear_time(now, StoreId(store), Some(later(100, 0).wall_ms));
+        let (now, nodes) = (later(500, 3_600_000), (1..=3).map(StoreId).collect());
+        for (millis, store) in [(100, 1), (100, 2), (500, 1), (500, 2)] {
+            clock.hear(later(millis, 3_600_000), StoreId(store), later(millis, 3_600_000).wall_ms);
+            clock.hear_time(later(millis, 3_600_000), StoreId(store), Some(later(millis, 0).wall_ms));
+            clock.now_ms(later(millis, 3_600_000));
         }
         assert!(!clock.may_lead(now) && !clock.is_agreed(now, &nodes));
         clock.step(now);
         assert!(clock.may_lead(now) && clock.is_agreed(now, &nodes));
-        assert_eq!(clock.told_ms(now), Some(later(100, 0).wall_ms));
+        assert_eq!(clock.told_ms(now), Some(later(500, 0).wall_ms));
+    }
+
+    #[test]
+    fn gossip_that_has_waited_sets_no_time_back() {
+        let (mut clock, nodes) = (ClusterClock::new(START), (1..=3).map(StoreId).collect());
+        clock.hear(START, StoreId(2), START.wall_ms);
+        assert!(clock.is_agreed(START, &nodes));
+        clock.now_ms(later(6_000, 0));
+        // After a stall it reads what two nodes said before they ended.
+        for (said_ms, store) in [(200, 2), (400, 2), (400, 3)] {
+            clock.hear(later(6_000, 0), StoreId(store), later(said_ms, 0).wall_ms);
+            clock.hear_time(later(6_000, 0), StoreId(store), Some(later(said_ms, 0).wall_ms));
+        }
+        for millis in (6_000..12_000).step_by(50) {
+            clock.step(later(millis, 0));
+            let behind_ms = later(millis, 0).wall_ms - clock.now_ms(later(millis, 0));
+            assert!(behind_ms <= limits::CLOCK_SKEW_MILLIS_MAX as u64, "{behind_ms} ms behind after {millis} ms");
+        }
     }
 
     #[test]
@@ -415,6 +459,8 @@ mod tests {
         assert_eq!((following.now_ms(now), control.now_ms(now)), (now.wall_ms, now.wall_ms - 100));
         following.follow(&control);
         assert_eq!(following.now_ms(now), now.wall_ms);
+        let now = later(1_400, 0);
+        [1, 2].into_iter().for_each(|store| control.hear(now, StoreId(store), now.wall_ms - 60_000));
         control.step(now);
         following.follow(&control);
         assert_eq!(following.now_ms(now), now.wall_ms - 60_000);

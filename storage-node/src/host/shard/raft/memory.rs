@@ -113,11 +113,6 @@ pub(in crate::host::shard) fn is_backlogged<T>(replica: &Replica<T>, settings: &
     proposed_bytes(replica) > proposed_bytes_max(settings)
 }
 
-/// Whether expiry may add to a shard's unapplied entries. It may take as much again as clients, who would otherwise leave it nothing.
-pub(in crate::host::shard) fn has_room_to_catch_up<T>(replica: &Replica<T>, settings: &HostSettings) -> bool {
-    proposed_bytes(replica) <= 2 * proposed_bytes_max(settings)
-}
-
 /// What the loop's proposed entries leave of their share.
 pub(in crate::host::shard) fn room_bytes<T>(cx: &LoopContext<'_, T>) -> usize {
     loop_share(&cx.env.settings).saturating_sub(cx.shared.memory.replicas.proposed)
