@@ -255,8 +255,10 @@ impl Scope<'_> {
     /// Of an expired incarnation only the origin of its child is left. That bears a time above the floor if clocks were set back.
     fn check_freed(&self) -> Result<(), PlanError> {
         let is_expired = |at: &ParentReference| self.survey.incarnations.get(at).is_some_and(IncarnationSurvey::is_expired);
-        let origin = self.past.iter().rfind(|stretch| stretch.parent.as_ref().is_some_and(is_expired)).and_then(|child| child.origin);
-        match (self.target, origin.map(|origin| origin.cut.hlc.millis())) {
+        let Some(child) = self.past.iter().rposition(|stretch| stretch.parent.as_ref().is_some_and(is_expired)) else { return Ok(()) };
+        // A later restore may have gone back before that origin.
+        let origins = self.past[child..].iter().filter_map(|stretch| stretch.origin);
+        match (self.target, origins.map(|origin| origin.cut.hlc.millis()).min()) {
             (&Target::Time(target_ms), Some(earliest_ms)) if target_ms < earliest_ms => {
                 Err(PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms })
             }
