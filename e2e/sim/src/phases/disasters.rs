@@ -11,6 +11,7 @@ use crate::{
     violation::{Check, Violation, must_live},
 };
 use strata_base::ShardId;
+use strata_node::limits::CLOCK_SKEW_MILLIS_MAX;
 use strata_node_api::MemberRole;
 
 /// Plays the disaster of a run on a cluster at rest.
@@ -138,7 +139,8 @@ fn majority_forgets(sim: &mut Simulation) -> Result<(), Violation> {
     sim.cx.tell(format!("the volumes of the nodes {victims:?} are rolled back"));
     let Simulation { cx, cluster, control, workloads, faults, .. } = sim;
     cluster.changes_members = true;
-    cluster.has_lost_time = cluster.nodes.iter().enumerate().any(|(nth, node)| !victims.contains(&nth) && node.skew_ms != 0);
+    cluster.has_lost_time =
+        cluster.nodes.iter().enumerate().any(|(nth, node)| !victims.contains(&nth) && node.skew_ms.abs() > CLOCK_SKEW_MILLIS_MAX);
     for node in &victims {
         faults.disks.forget(cx, cluster, control, &mut workloads.clients, *node, (Amnesia::RolledBack, SECOND));
     }
