@@ -320,8 +320,8 @@ pub const EXPIRY_STEPS_PER_TICK_MIN: usize = 2;
 /// For so many entries that a batch adds to the expiry index, it pays for the removal of one more.
 pub const EXPIRY_OWED_PER_EXTRA_RECORD: usize = 8;
 
-/// Maximum number of removals that clients' writes can pay for in advance.
-pub const EXPIRY_OWED_RECORDS_MAX: usize = 10 * EXPIRY_STEP_RECORDS_MAX;
+/// Maximum number of records that expiry removes without waiting for a commit: more than clients can write to a shard for one.
+pub const EXPIRY_AHEAD_RECORDS_MAX: usize = 10 * EXPIRY_STEP_RECORDS_MAX;
 
 /// Records that one prefetch reads for the next expiry steps.
 pub const EXPIRY_PREFETCH_RECORDS: usize = 1_000;

@@ -4,14 +4,14 @@
 //! applies to an idle node. While clients write, expiry *yields*: it goes at half that rate, and keeps only one core busy at a time.
 //!
 //! Whatever the base rate, every new entry that clients add to the expiry index pays for a little more than its own removal. If they add
-//! more than one full step for each commit, steps no longer wait for each other.
+//! more than one full step for each commit, steps *go ahead*: they do not wait for each other, as far as clients have written records meanwhile.
 
 use super::{
     maintenance::{Kept, Maintenance},
     prefetch::Purpose,
 };
 use crate::{
-    host::shard::{context::LoopContext, raft::memory, replica::Replica},
+    host::shard::{context::LoopContext, replica::Replica},
     limits,
 };
 use bytes::Bytes;
@@ -39,13 +39,15 @@ pub(crate) struct Expiry {
     records_left: usize,
     /// Records that became due or expiring during the backlog, and that no step has matched yet.
     owed_records: usize,
+    /// Records that clients have written during the backlog, and that no step has matched yet. Only so many may go ahead, so clients keep their turn.
+    written_records: usize,
     /// Whether clients have sent commands to the shard since the last tick.
     has_clients: bool,
     /// The ticks for which it still yields to the clients of its loop.
     yielding_ticks: u64,
     /// Whether the last step has removed mostly rows of collections.
     is_among_rows: bool,
-    /// The size of a yielding step beyond its minimum. Each step waits for its commit, so short ones may fall behind.
+    /// The size of a yielding step beyond its minimum. Such a step waits for its commit, so short ones may fall behind.
     extra_records: usize,
     /// The log index of the last step.
     last_index: u64,
@@ -79,9 +81,11 @@ impl Expiry {
         if self.is_active {
             let cost =
                 |change: &TabletChange| if let TabletChange::Put(TabletFamily::Due, _, value) = change { cost_of_entry(value) } else { 0 };
-            let added: usize = changes.iter().map(cost).sum();
-            self.owed_records =
-                (self.owed_records + added + added / limits::EXPIRY_OWED_PER_EXTRA_RECORD).min(limits::EXPIRY_OWED_RECORDS_MAX);
+            let is_record = |change: &&TabletChange| matches!(change, TabletChange::Put(TabletFamily::Meta | TabletFamily::Data, ..));
+            let with_extra = |records: usize| records + records / limits::EXPIRY_OWED_PER_EXTRA_RECORD;
+            self.owed_records += with_extra(changes.iter().map(cost).sum());
+            self.written_records =
+                (self.written_records + with_extra(changes.iter().filter(is_record).count())).min(limits::EXPIRY_AHEAD_RECORDS_MAX);
         }
     }
 
@@ -127,12 +131,13 @@ impl Expiry {
 
     /// Whether the next step may begin, given the applied index.
     pub(super) fn may_step(&self, applied: u64) -> bool {
-        self.is_active && applied >= self.last_index && (self.records_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
+        let has_turn = applied >= self.last_index || self.may_go_ahead();
+        self.is_active && has_turn && (self.records_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
     }
 
-    /// Whether clients owe more than the largest step removes.
-    fn is_outrun(&self) -> bool {
-        self.owed_records > limits::EXPIRY_STEP_RECORDS_MAX
+    /// Whether clients have both added and written enough for another step of the largest size.
+    fn may_go_ahead(&self) -> bool {
+        self.owed_records.min(self.written_records) >= limits::EXPIRY_STEP_RECORDS_MAX
     }
 
     /// A step of a size, or a prefetch, has removed so many records and takes its part of the rate. A short step often ends at once, at a
@@ -146,7 +151,7 @@ impl Expiry {
     }
 
     fn rest(&mut self, tick: u64) {
-        (self.is_active, self.owed_records, self.next_look_tick) = (false, 0, tick + limits::EXPIRY_TICKS);
+        (self.is_active, self.owed_records, self.written_records, self.next_look_tick) = (false, 0, 0, tick + limits::EXPIRY_TICKS);
     }
 }
 
@@ -190,24 +195,27 @@ impl<T> Replica<T> {
         !matches!(self.run_maintenance(cx, &find), Some(Kept::Due(step)) if step.next_due_ms.is_none())
     }
 
-    /// Whether a step may begin before the previous one is applied.
-    fn may_expire_ahead(&self, cx: &LoopContext<'_, T>) -> bool {
-        self.writes.expiry.is_outrun() && memory::has_room_to_catch_up(self, &cx.env.settings)
+    /// Takes the next step if the rate allows one, and those that may go ahead.
+    pub(crate) fn expire_due(&mut self, cx: &mut LoopContext<'_, T>) {
+        while self.writes.expiry.may_step(self.applied.index) && !self.writes.prefetches.is_running(Purpose::Expiry) {
+            if !self.step_expiry(cx) || !self.writes.expiry.may_go_ahead() {
+                return;
+            }
+        }
     }
 
-    /// Takes the next step, if the rate allows one.
-    pub(crate) fn expire_due(&mut self, cx: &mut LoopContext<'_, T>) {
-        let may_step = self.writes.expiry.may_step(self.applied.index) || self.may_expire_ahead(cx);
-        if !may_step || self.writes.prefetches.is_running(Purpose::Expiry) {
-            return;
-        }
+    /// Returns whether the step was evaluated.
+    fn step_expiry(&mut self, cx: &mut LoopContext<'_, T>) -> bool {
         let keeps_foreign = super::trim::keeps_foreign_keys(self, cx);
         let Expiry { cursor, split_cursor, .. } = &self.writes.expiry;
         let from = if keeps_foreign && split_cursor > cursor { split_cursor.clone() } else { cursor.clone() };
         let records = self.writes.expiry.step_records();
         let work = Work { from, horizon_ms: 0, keeps_foreign, ..Work::of(records) };
-        let has_more = match self.run_maintenance(cx, &Maintenance::Due(work)) {
+        let kept = self.run_maintenance(cx, &Maintenance::Due(work));
+        let is_evaluated = kept.is_some();
+        let has_more = match kept {
             Some(Kept::Due(step)) => {
+                self.writes.expiry.written_records = self.writes.expiry.written_records.saturating_sub(records);
                 self.writes.expiry.charge(records, step.removed + step.fields + step.stale + step.reclaimed + step.sides);
                 self.writes.expiry.is_among_rows = step.fields + step.reclaimed > step.removed + step.stale + step.sides;
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
@@ -219,11 +227,7 @@ impl<T> Replica<T> {
                     // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
                     self.writes.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.writes.hlc.millis().to_be_bytes()));
                 }
-                let has_more = step.next_due_ms.is_some_and(|due_ms| due_ms <= self.writes.expiry.step_ms(cx.env.now_ms));
-                if has_more && self.may_expire_ahead(cx) && !cx.shared.preempted.contains(&self.shard) {
-                    cx.shared.preempted.push(self.shard);
-                }
-                has_more
+                step.next_due_ms.is_some_and(|due_ms| due_ms <= self.writes.expiry.step_ms(cx.env.now_ms))
             }
             None if self.writes.prefetches.is_running(Purpose::Expiry) => {
                 self.writes.expiry.charge(limits::EXPIRY_STEP_RECORDS, 0);
@@ -237,121 +241,9 @@ impl<T> Replica<T> {
             self.writes.expiry.rest(cx.env.tick);
             self.writes.prefetches.release(Purpose::Expiry);
         }
+        is_evaluated
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::Expiry;
-    use crate::{
-        clock::Moment,
-        host::{
-            Effect, Event,
-            testing::{Leader, command},
-        },
-    };
-    use strata_kv::Reply;
-
-    const RECORDS: usize = 2_000;
-
-    /// Counts the entries that the leader proposes by itself in two seconds, beside a client that writes in every tick.
-    fn steps_beside_client(leader: &mut Leader) -> usize {
-        const TICKS: usize = 40;
-        let applied = |leader: &Leader| leader.host.first_loop().replicas.values().map(|replica| replica.applied.index).sum::<u64>();
-        let before = applied(leader);
-        for _ in 0..TICKS {
-            leader.run("INCR counter");
-            leader.tick();
-        }
-        (applied(leader) - before) as usize - TICKS
-    }
-
-    #[test]
-    fn keys_expire_in_short_steps_while_clients_write() {
-        let mut leader = Leader::new();
-        let sets = (0..RECORDS).map(|number| command(&format!("SET key{number} value PX 100"), 0));
-        assert_eq!(leader.take(Event::Commands(sets.collect())).len(), RECORDS);
-        assert_eq!(steps_beside_client(&mut leader), RECORDS / 25);
-        assert_eq!(leader.run("DBSIZE"), [Reply::Integer(1)]);
-    }
-
-    #[test]
-    fn the_rows_of_a_collection_go_in_longer_steps() {
-        let mut leader = Leader::new();
-        leader.run(&(0..RECORDS).fold("HSET hash".to_owned(), |line, number| format!("{line} field{number} value")));
-        assert_eq!(leader.run("DEL hash"), [Reply::Integer(1)]);
-        // The first step is a short one.
-        assert_eq!(steps_beside_client(&mut leader), 1 + RECORDS / 100);
-    }
-
-    #[test]
-    fn a_few_rows_among_many_keys_make_no_step_longer() {
-        let mut leader = Leader::new();
-        for number in 0..RECORDS / 20 {
-            let due_ms = leader.now_ms as usize + 100 + number;
-            let sets = (0..19).map(|nth| format!("SET key{number}-{nth} value PXAT {due_ms}"));
-            let lines = sets.chain([format!("HSET hash{number} a 1 b 2"), format!("HPEXPIREAT hash{number} {due_ms} FIELDS 1 a")]);
-            leader.take(Event::Commands(lines.map(|line| command(&line, 0)).collect()));
-        }
-        assert!(steps_beside_client(&mut leader) >= RECORDS / 30);
-    }
-
-    #[test]
-    fn the_backlog_stays_bounded_while_clients_add_several_steps_for_each_commit() {
-        const KEYS_PER_COMMIT: usize = 2 * RECORDS;
-        let (mut leader, mut written, mut sizes) = (Leader::new(), Vec::new(), Vec::new());
-        for commit in 0..40 {
-            leader.now_ms += 50;
-            let now = Moment { monotonic_ms: leader.now_ms, wall_ms: leader.now_ms };
-            let sets = (0..KEYS_PER_COMMIT).map(|number| command(&format!("SET {commit}-{number} v PX 10"), 0));
-            let mut events: Vec<_> = written.drain(..).chain([Event::Tick, Event::Commands(sets.collect())]).collect();
-            // The disk reads at once, and takes a tick for a write.
-            while !events.is_empty() || leader.host.first_loop().has_work() {
-                for effect in leader.host.turn(now, std::mem::take(&mut events)) {
-                    match effect {
-                        Effect::Prefetch(job) => events.push(Event::Prefetched(Box::new(job.perform(|| now.monotonic_ms)))),
-                        Effect::WriteLog { batch, id } => {
-                            leader.host.env().log.writable().write(batch).expect("memory takes it");
-                            written.push(Event::LogWritten(id));
-                        }
-                        _ => {}
-                    }
-                }
-            }
-            sizes.extend(leader.host.first_loop().replicas.values().map(|replica| replica.applied.counts.total().keys as usize));
-        }
-        let largest = |sizes: &[usize]| sizes.iter().copied().max().unwrap_or(0);
-        let (earlier, later) = sizes.split_at(25);
-        assert!(largest(later) >= KEYS_PER_COMMIT && largest(later) <= largest(earlier), "{sizes:?}");
-    }
-
-    /// The sizes of the steps in some ticks, each of which has time for so many, and in which clients add so many records.
-    fn sizes(expiry: &mut Expiry, steps_max: usize, added: usize) -> [usize; 5] {
-        std::array::from_fn(|_| {
-            expiry.refill(800);
-            let size = expiry.step_records();
-            for _ in 0..steps_max {
-                expiry.owed_records += added / steps_max;
-                if expiry.may_step(0) {
-                    expiry.charge(expiry.step_records(), expiry.step_records());
-                }
-            }
-            size
-        })
-    }
-
-    #[test]
-    fn steps_grow_while_commits_are_slow_or_clients_add_more_than_they_remove() {
-        let mut expiry = Expiry { is_active: true, yielding_ticks: 1, ..Expiry::default() };
-        assert_eq!(sizes(&mut expiry, 40, 0), [25; 5]);
-        assert_eq!(sizes(&mut expiry, 3, 0), [25, 50, 75, 100, 100]);
-        assert_eq!(sizes(&mut expiry, 40, 0), [100, 75, 50, 25, 25]);
-        assert_eq!(sizes(&mut expiry, 16, 480)[..2], [25, 50]);
-    }
-
-    #[test]
-    fn steps_stay_short_while_they_reach_the_base_rate_beside_new_expiring_keys() {
-        let mut expiry = Expiry { is_active: true, yielding_ticks: 1, ..Expiry::default() };
-        assert_eq!(sizes(&mut expiry, 40, 160), [25; 5]);
-    }
-}
+mod tests;
