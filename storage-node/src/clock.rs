@@ -36,10 +36,10 @@ pub struct ClusterClock {
     walls: Heard,
     /// The times that the shards of the other nodes live in.
     times: Heard,
+    /// For each of those times, the first of the samples that have been near each other since.
+    steady: Heard,
     /// Since when the own wall clock is far from the median of all, in monotonic milliseconds.
     wall_wrong_since: Option<u64>,
-    /// Since when this time is far ahead of what the others tell, in monotonic milliseconds.
-    ahead_since: Option<u64>,
     /// Whether more than half of the nodes had a part in this time. Before, it is a guess by wall clocks, and told to nobody.
     is_agreed: bool,
     /// How often it was stepped.
@@ -56,8 +56,8 @@ const SAMPLE_AGE_MILLIS_MAX: u64 = 4_000;
 /// For how long a wall clock is far from the others until it counts as wrong, in milliseconds: where all are set at once, each node sees its own first.
 const WALL_PATIENCE_MILLIS: u64 = 1_000;
 
-/// For how long other nodes must go on telling an earlier time until it is adopted, in milliseconds. Messages that have waited arrive in less.
-const STEP_BACK_PATIENCE_MILLIS: u64 = 300;
+/// For how long another node's time must keep pace with ours until we go back to it, in milliseconds.
+const STEADY_MILLIS: u64 = 300;
 
 const _: () = assert!(SAMPLE_AGE_MILLIS_MAX / SLEW_DIVISOR < limits::CLOCK_SKEW_MILLIS_MAX as u64, "what is old may be off by its drift");
 
@@ -71,8 +71,8 @@ impl ClusterClock {
             slewed_at: origin.monotonic_ms,
             walls: Heard::new(),
             times: Heard::new(),
+            steady: Heard::new(),
             wall_wrong_since: None,
-            ahead_since: None,
             is_agreed: false,
             steps: 0,
         }
@@ -85,9 +85,15 @@ impl ClusterClock {
 
     /// Another node said what time its shards live in, or that it only guesses.
     pub fn hear_time(&mut self, now: Moment, from: StoreId, time_ms: Option<u64>) {
-        match time_ms {
-            Some(time_ms) => drop(self.times.insert(from, (time_ms as i64 - self.unslewed(now), now.monotonic_ms))),
-            None => drop(self.times.remove(&from)),
+        let Some(time_ms) = time_ms else {
+            self.times.remove(&from);
+            self.steady.remove(&from);
+            return;
+        };
+        let sample = time_ms as i64 - self.unslewed(now);
+        self.times.insert(from, (sample, now.monotonic_ms));
+        if self.steady.get(&from).is_none_or(|(first, _)| !is_near(*first, sample)) {
+            self.steady.insert(from, (sample, now.monotonic_ms));
         }
     }
 
@@ -95,6 +101,7 @@ impl ClusterClock {
     pub fn retain(&mut self, is_kept: impl Fn(StoreId) -> bool) {
         self.walls.retain(|store, _| is_kept(*store));
         self.times.retain(|store, _| is_kept(*store));
+        self.steady.retain(|store, _| is_kept(*store));
     }
 
     /// What other nodes are told of this time: nothing while it is a guess.
@@ -112,7 +119,6 @@ impl ClusterClock {
             self.offset_ms += (self.wall_median(now) - self.offset_ms).clamp(-limit, forward_limit);
             let is_wrong = !is_near(self.skew_ms(now), 0);
             self.wall_wrong_since = is_wrong.then(|| self.wall_wrong_since.unwrap_or(now.monotonic_ms));
-            self.ahead_since = self.is_far_ahead_of(self.agreed(now)).then(|| self.ahead_since.unwrap_or(now.monotonic_ms));
             // What is left of a division by ten counts the next time.
             self.slewed_at = now.monotonic_ms - elapsed % SLEW_DIVISOR;
         }
@@ -157,7 +163,7 @@ impl ClusterClock {
     /// For a node that leads nothing: time that is far from that of the others is set, since slewing would take ten times as long as it is off.
     pub fn step(&mut self, now: Moment) {
         if !self.is_in_time(now) && !self.may_be_misled(now) {
-            (self.offset_ms, self.slewed_at, self.last_ms, self.ahead_since) = (self.agreed(now), now.monotonic_ms, 0, None);
+            (self.offset_ms, self.slewed_at, self.last_ms) = (self.agreed(now), now.monotonic_ms, 0);
             self.steps += 1;
         }
     }
@@ -183,13 +189,14 @@ impl ClusterClock {
 
     /// Whether this time may only seem ahead. A message that has waited in a network or an inbox tells an old time, and its sender may be gone.
     fn may_be_misled(&self, now: Moment) -> bool {
-        let is_repeated = |heard_at: u64| self.ahead_since.is_some_and(|since| heard_at >= since + STEP_BACK_PATIENCE_MILLIS);
-        let mut samples = self.times.values().chain(self.walls.values()).filter(|(_, at)| is_fresh(now, *at));
-        self.is_far_ahead_of(self.agreed(now)) && samples.any(|(sample, at)| self.is_far_ahead_of(*sample) && !is_repeated(*at))
-    }
-
-    fn is_far_ahead_of(&self, offset_ms: i64) -> bool {
-        self.offset_ms - offset_ms > limits::CLOCK_SKEW_MILLIS_MAX
+        let ahead_ms = self.offset_ms - self.agreed(now);
+        // A node that has just started must correct a wrong clock before it serves, and has no message that is older than itself.
+        let waited_ms_max = if self.is_agreed { i64::MAX } else { now.monotonic_ms.saturating_sub(self.origin.monotonic_ms) as i64 };
+        let is_doubtful = |(store, &(sample, at)): (&StoreId, &(i64, u64))| {
+            let is_steady = self.steady.get(store).is_some_and(|(_, since)| at >= since + STEADY_MILLIS);
+            is_fresh(now, at) && self.offset_ms - sample > limits::CLOCK_SKEW_MILLIS_MAX && !is_steady
+        };
+        (0..=waited_ms_max).contains(&ahead_ms) && self.times.iter().any(is_doubtful)
     }
 
     /// Whether nobody is heard any more.
@@ -313,23 +320,16 @@ mod tests {
         }
         assert!(!clock.may_lead(later(100, 3_600_000)), "its shards' time is an hour ahead");
         assert!(!clock.may_lead(later(200, 0)), "its wall clock was mended, its shards' time was not");
-        for millis in [200, 400, 600] {
-            clock.now_ms(later(millis, 0));
-            [1, 2].into_iter().for_each(|store| clock.hear(later(millis, 0), StoreId(store), later(millis, 0).wall_ms));
-            clock.step(later(millis, 0));
-        }
-        assert!(clock.may_lead(later(600, 0)));
-        assert_eq!(clock.now_ms(later(700, 0)), START.wall_ms + 700);
+        clock.step(later(200, 0));
+        assert!(clock.may_lead(later(200, 0)));
+        assert_eq!(clock.now_ms(later(300, 0)), START.wall_ms + 300);
     }
 
     /// Whether a clock that heard these nodes, each with what its wall clock is off, takes its time for that of a cluster of these.
     fn is_agreed(heard: &[(u64, i64)], nodes: &[u64], after_millis: u64) -> bool {
         let mut clock = ClusterClock::new(START);
-        for millis in [0, 200, 400, 600] {
-            heard.iter().for_each(|(store, off)| clock.hear(later(millis, 0), StoreId(*store), later(millis, *off).wall_ms));
-            clock.now_ms(later(millis, 0));
-        }
-        let now = later(600 + after_millis, 0);
+        heard.iter().for_each(|(store, off)| clock.hear(START, StoreId(*store), later(0, *off).wall_ms));
+        let now = later(after_millis, 0);
         clock.step(now);
         clock.is_agreed(now, &nodes.iter().map(|store| StoreId(*store)).collect())
     }
@@ -380,34 +380,40 @@ mod tests {
     #[test]
     fn a_node_that_starts_takes_the_time_of_those_that_live_and_not_that_of_the_wall_clocks() {
         let mut clock = ClusterClock::new(later(0, 3_600_000));
-        let (now, nodes) = (later(500, 3_600_000), (1..=3).map(StoreId).collect());
-        for (millis, store) in [(100, 1), (100, 2), (500, 1), (500, 2)] {
-            clock.hear(later(millis, 3_600_000), StoreId(store), later(millis, 3_600_000).wall_ms);
-            clock.hear_time(later(millis, 3_600_000), StoreId(store), Some(later(millis, 0).wall_ms));
-            clock.now_ms(later(millis, 3_600_000));
+        let (now, nodes) = (later(100, 3_600_000), (1..=3).map(StoreId).collect());
+        for store in [1, 2] {
+            clock.hear(now, StoreId(store), now.wall_ms);
+            clock.hear_time(now, StoreId(store), Some(later(100, 0).wall_ms));
         }
         assert!(!clock.may_lead(now) && !clock.is_agreed(now, &nodes));
         clock.step(now);
         assert!(clock.may_lead(now) && clock.is_agreed(now, &nodes));
-        assert_eq!(clock.told_ms(now), Some(later(500, 0).wall_ms));
+        assert_eq!(clock.told_ms(now), Some(later(100, 0).wall_ms));
+    }
+
+    /// The furthest that a clock gets behind in twelve seconds. It hears gossip as (when it arrives, its sender, how old its time is).
+    fn set_back_ms(gossip: &[(u64, u64, i64)]) -> u64 {
+        let mut clock = ClusterClock::new(START);
+        clock.hear(START, StoreId(2), START.wall_ms);
+        clock.hear_time(START, StoreId(2), Some(START.wall_ms));
+        assert!(clock.is_agreed(START, &(1..=3).map(StoreId).collect()));
+        let tick = |millis| {
+            let now = later(millis, 0);
+            for (_, store, age_ms) in gossip.iter().filter(|(arrival, ..)| *arrival == millis) {
+                clock.hear_time(now, StoreId(*store), Some(later(millis, -age_ms).wall_ms));
+            }
+            clock.step(now);
+            now.wall_ms - clock.now_ms(now)
+        };
+        (0..12_000).step_by(50).map(tick).max().unwrap_or(0)
     }
 
     #[test]
-    fn gossip_that_has_waited_sets_no_time_back() {
-        let (mut clock, nodes) = (ClusterClock::new(START), (1..=3).map(StoreId).collect());
-        clock.hear(START, StoreId(2), START.wall_ms);
-        assert!(clock.is_agreed(START, &nodes));
-        clock.now_ms(later(6_000, 0));
-        // After a stall it reads what two nodes said before they ended.
-        for (said_ms, store) in [(200, 2), (400, 2), (400, 3)] {
-            clock.hear(later(6_000, 0), StoreId(store), later(said_ms, 0).wall_ms);
-            clock.hear_time(later(6_000, 0), StoreId(store), Some(later(said_ms, 0).wall_ms));
-        }
-        for millis in (6_000..12_000).step_by(50) {
-            clock.step(later(millis, 0));
-            let behind_ms = later(millis, 0).wall_ms - clock.now_ms(later(millis, 0));
-            assert!(behind_ms <= limits::CLOCK_SKEW_MILLIS_MAX as u64, "{behind_ms} ms behind after {millis} ms");
-        }
+    fn time_goes_back_for_an_earlier_time_that_goes_on_and_not_for_gossip_that_has_waited() {
+        assert_eq!(set_back_ms(&[(6_000, 2, 5_800), (6_000, 2, 5_600), (6_000, 3, 5_600)]), 0, "read after a stall");
+        assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_400, 3, 5_000)]), 0, "late from each");
+        assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_200, 2, 4_000), (6_400, 2, 3_000)]), 0, "a backlog that drains slowly");
+        assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_200, 2, 5_000), (6_400, 2, 5_000)]), 5_000);
     }
 
     #[test]
@@ -459,8 +465,6 @@ mod tests {
         assert_eq!((following.now_ms(now), control.now_ms(now)), (now.wall_ms, now.wall_ms - 100));
         following.follow(&control);
         assert_eq!(following.now_ms(now), now.wall_ms);
-        let now = later(1_400, 0);
-        [1, 2].into_iter().for_each(|store| control.hear(now, StoreId(store), now.wall_ms - 60_000));
         control.step(now);
         following.follow(&control);
         assert_eq!(following.now_ms(now), now.wall_ms - 60_000);
