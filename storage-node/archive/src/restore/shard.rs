@@ -255,7 +255,8 @@ impl Scope<'_> {
     /// Of an expired incarnation only the origin of its child is left. That bears a time above the floor if clocks were set back.
     fn check_freed(&self) -> Result<(), PlanError> {
         let is_expired = |at: &ParentReference| self.survey.incarnations.get(at).is_some_and(IncarnationSurvey::is_expired);
-        let Some(child) = self.past.iter().rposition(|stretch| stretch.parent.as_ref().is_some_and(is_expired)) else { return Ok(()) };
+        let continues_expired = |stretch: &Stretch| stretch.origin.is_some() && stretch.parent.as_ref().is_some_and(is_expired);
+        let Some(child) = self.past.iter().rposition(continues_expired) else { return Ok(()) };
         // A later restore may have gone back before that origin.
         let origins = self.past[child..].iter().filter_map(|stretch| stretch.origin);
         match (self.target, origins.map(|origin| origin.cut.hlc.millis()).min()) {
