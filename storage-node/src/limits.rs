@@ -320,8 +320,8 @@ pub const EXPIRY_STEPS_PER_TICK_MIN: usize = 2;
 /// For so many entries that a batch adds to the expiry index, it pays for the removal of one more.
 pub const EXPIRY_OWED_PER_EXTRA_RECORD: usize = 8;
 
-/// Maximum number of records that expiry removes without waiting for a commit: more than clients can write to a shard for one.
-pub const EXPIRY_AHEAD_RECORDS_MAX: usize = 10 * EXPIRY_STEP_RECORDS_MAX;
+/// Maximum size of the steps that follow each other without waiting for a commit, in bytes: more than a shard takes of clients for one.
+pub const EXPIRY_AHEAD_BYTES_MAX: usize = 4 << 20;
 
 /// Records that one prefetch reads for the next expiry steps.
 pub const EXPIRY_PREFETCH_RECORDS: usize = 1_000;

@@ -43,7 +43,7 @@ pub(super) struct Shared<T> {
     pub(super) number: usize,
     /// Replicas that may have something to do in this turn.
     pub(super) touched: Vec<ShardId>,
-    /// Replicas that have used up their time for evaluation in this turn. They go on in the next.
+    /// Replicas that have used up their time for evaluation in this turn, or have another step of expiry to take. They go on in the next.
     pub(super) preempted: Vec<ShardId>,
     pub(super) appends: Appends<T>,
     pub(super) group_commit: GroupCommit,

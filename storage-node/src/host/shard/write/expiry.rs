@@ -4,7 +4,7 @@
 //! applies to an idle node. While clients write, expiry *yields*: it goes at half that rate, and keeps only one core busy at a time.
 //!
 //! Whatever the base rate, every new entry that clients add to the expiry index pays for a little more than its own removal. If they add
-//! more than one full step for each commit, steps *go ahead*: they do not wait for each other, as far as clients have written records meanwhile.
+//! more than one full step for each commit, steps *go ahead*: they do not wait for each other, as far as what clients write meanwhile allows.
 
 use super::{
     maintenance::{Kept, Maintenance},
@@ -39,8 +39,8 @@ pub(crate) struct Expiry {
     records_left: usize,
     /// Records that became due or expiring during the backlog, and that no step has matched yet.
     owed_records: usize,
-    /// Records that clients have written during the backlog, and that no step has matched yet. Only so many may go ahead, so clients keep their turn.
-    written_records: usize,
+    /// The bytes of effects for which steps may go ahead. Only clients earn them, so they keep their turn.
+    ahead_bytes: usize,
     /// Whether clients have sent commands to the shard since the last tick.
     has_clients: bool,
     /// The ticks for which it still yields to the clients of its loop.
@@ -81,12 +81,19 @@ impl Expiry {
         if self.is_active {
             let cost =
                 |change: &TabletChange| if let TabletChange::Put(TabletFamily::Due, _, value) = change { cost_of_entry(value) } else { 0 };
-            let is_record = |change: &&TabletChange| matches!(change, TabletChange::Put(TabletFamily::Meta | TabletFamily::Data, ..));
-            let with_extra = |records: usize| records + records / limits::EXPIRY_OWED_PER_EXTRA_RECORD;
-            self.owed_records += with_extra(changes.iter().map(cost).sum());
-            self.written_records =
-                (self.written_records + with_extra(changes.iter().filter(is_record).count())).min(limits::EXPIRY_AHEAD_RECORDS_MAX);
+            let added: usize = changes.iter().map(cost).sum();
+            self.owed_records += added + added / limits::EXPIRY_OWED_PER_EXTRA_RECORD;
         }
+    }
+
+    /// Effects of clients are proposed. Their removal may take somewhat more bytes, with the entries of the index and the notes of a stream.
+    pub(super) fn note_written(&mut self, bytes: usize) {
+        self.ahead_bytes = if self.is_outrun() { (self.ahead_bytes + 2 * bytes).min(limits::EXPIRY_AHEAD_BYTES_MAX) } else { 0 };
+    }
+
+    /// A step has come to these effects. None goes ahead of one that has done nothing.
+    pub(super) fn note_step(&mut self, effects: &[Effect]) {
+        self.ahead_bytes = if effects.is_empty() { 0 } else { self.ahead_bytes.saturating_sub(effects.iter().map(Effect::size).sum()) };
     }
 
     /// A command has come.
@@ -135,9 +142,13 @@ impl Expiry {
         self.is_active && has_turn && (self.records_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
     }
 
-    /// Whether clients have both added and written enough for another step of the largest size.
+    /// Whether the largest step is owed.
+    fn is_outrun(&self) -> bool {
+        self.owed_records >= limits::EXPIRY_STEP_RECORDS_MAX
+    }
+
     fn may_go_ahead(&self) -> bool {
-        self.owed_records.min(self.written_records) >= limits::EXPIRY_STEP_RECORDS_MAX
+        self.is_outrun() && self.ahead_bytes > 0
     }
 
     /// A step of a size, or a prefetch, has removed so many records and takes its part of the rate. A short step often ends at once, at a
@@ -151,7 +162,7 @@ impl Expiry {
     }
 
     fn rest(&mut self, tick: u64) {
-        (self.is_active, self.owed_records, self.written_records, self.next_look_tick) = (false, 0, 0, tick + limits::EXPIRY_TICKS);
+        (self.is_active, self.owed_records, self.ahead_bytes, self.next_look_tick) = (false, 0, 0, tick + limits::EXPIRY_TICKS);
     }
 }
 
@@ -195,27 +206,18 @@ impl<T> Replica<T> {
         !matches!(self.run_maintenance(cx, &find), Some(Kept::Due(step)) if step.next_due_ms.is_none())
     }
 
-    /// Takes the next step if the rate allows one, and those that may go ahead.
+    /// Takes the next step, if the rate allows one.
     pub(crate) fn expire_due(&mut self, cx: &mut LoopContext<'_, T>) {
-        while self.writes.expiry.may_step(self.applied.index) && !self.writes.prefetches.is_running(Purpose::Expiry) {
-            if !self.step_expiry(cx) || !self.writes.expiry.may_go_ahead() {
-                return;
-            }
+        if !self.writes.expiry.may_step(self.applied.index) || self.writes.prefetches.is_running(Purpose::Expiry) {
+            return;
         }
-    }
-
-    /// Returns whether the step was evaluated.
-    fn step_expiry(&mut self, cx: &mut LoopContext<'_, T>) -> bool {
         let keeps_foreign = super::trim::keeps_foreign_keys(self, cx);
         let Expiry { cursor, split_cursor, .. } = &self.writes.expiry;
         let from = if keeps_foreign && split_cursor > cursor { split_cursor.clone() } else { cursor.clone() };
         let records = self.writes.expiry.step_records();
         let work = Work { from, horizon_ms: 0, keeps_foreign, ..Work::of(records) };
-        let kept = self.run_maintenance(cx, &Maintenance::Due(work));
-        let is_evaluated = kept.is_some();
-        let has_more = match kept {
+        let has_more = match self.run_maintenance(cx, &Maintenance::Due(work)) {
             Some(Kept::Due(step)) => {
-                self.writes.expiry.written_records = self.writes.expiry.written_records.saturating_sub(records);
                 self.writes.expiry.charge(records, step.removed + step.fields + step.stale + step.reclaimed + step.sides);
                 self.writes.expiry.is_among_rows = step.fields + step.reclaimed > step.removed + step.stale + step.sides;
                 cx.env.settings.node.into_iter().for_each(|node| node.count_expired(step.removed as u64));
@@ -226,6 +228,9 @@ impl<T> Replica<T> {
                 } else {
                     // Later commands add entries from the last proposed time on. That is earlier than this step's if it proposed nothing.
                     self.writes.expiry.cursor = step.resume_at.min(Bytes::copy_from_slice(&self.writes.hlc.millis().to_be_bytes()));
+                }
+                if self.writes.expiry.may_go_ahead() && !cx.shared.preempted.contains(&self.shard) {
+                    cx.shared.preempted.push(self.shard);
                 }
                 step.next_due_ms.is_some_and(|due_ms| due_ms <= self.writes.expiry.step_ms(cx.env.now_ms))
             }
@@ -241,7 +246,6 @@ impl<T> Replica<T> {
             self.writes.expiry.rest(cx.env.tick);
             self.writes.prefetches.release(Purpose::Expiry);
         }
-        is_evaluated
     }
 }
 

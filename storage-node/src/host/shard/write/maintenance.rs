@@ -153,6 +153,9 @@ impl<T> Replica<T> {
                 return None;
             }
         };
+        if purpose == Purpose::Expiry {
+            self.writes.expiry.note_step(&evaluation.effects);
+        }
         if !evaluation.effects.is_empty() {
             self.writes.hlc = evaluation.hlc;
             self.propose_maintenance(cx, round, hlc, evaluation);
