@@ -95,7 +95,12 @@ impl Mirrors {
                 // A demoted primary goes on where its successors are promoted. Their clocks may be behind its own.
                 let is_demoted = standby.state.position.stream == standby.state.stream;
                 let successors = committed.shards_of(PAIR[1 - side], standby.slots).filter(move |_| is_demoted);
-                let promotions = successors.map(|shard| if shard.state.role == Role::Primary { shard.state.promoted } else { shard.hlc });
+                // An heir may be demoted again before that.
+                let position = standby.state.position;
+                let promotions = successors.map(move |shard| {
+                    let is_heir = shard.state.inherited.stream == position.stream && shard.state.inherited.id >= position.id;
+                    if is_heir || shard.state.role == Role::Primary { shard.state.promoted } else { shard.hlc }
+                });
                 promotions.map(Hlc::millis).chain([standby.state.position.id.millis()])
             })
         };
