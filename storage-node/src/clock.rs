@@ -188,15 +188,12 @@ impl ClusterClock {
     }
 
     /// Whether this time may only seem ahead. A message that has waited in a network or an inbox tells an old time, and its sender may be gone.
+    /// A node that has just started trusts it all the same, since it must correct a wrong clock before it serves.
     fn may_be_misled(&self, now: Moment) -> bool {
-        let ahead_ms = self.offset_ms - self.agreed(now);
-        // A node that has just started must correct a wrong clock before it serves, and has no message that is older than itself.
-        let waited_ms_max = if self.is_agreed { i64::MAX } else { now.monotonic_ms.saturating_sub(self.origin.monotonic_ms) as i64 };
-        let is_doubtful = |(store, &(sample, at)): (&StoreId, &(i64, u64))| {
-            let is_steady = self.steady.get(store).is_some_and(|(_, since)| at >= since + STEADY_MILLIS);
-            is_fresh(now, at) && self.offset_ms - sample > limits::CLOCK_SKEW_MILLIS_MAX && !is_steady
-        };
-        (0..=waited_ms_max).contains(&ahead_ms) && self.times.iter().any(is_doubtful)
+        let is_steady = |store: &StoreId, at: u64| self.steady.get(store).is_some_and(|(_, since)| at >= since + STEADY_MILLIS);
+        let steady = self.times.iter().filter(|(store, (_, at))| is_fresh(now, *at) && is_steady(store, *at));
+        let confirmed = median(steady.map(|(_, (sample, _))| *sample).chain([self.offset_ms]).collect());
+        self.is_agreed && self.agreed(now) < self.offset_ms && is_near(confirmed, self.offset_ms)
     }
 
     /// Whether nobody is heard any more.
@@ -414,6 +411,7 @@ mod tests {
         assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_400, 3, 5_000)]), 0, "late from each");
         assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_200, 2, 4_000), (6_400, 2, 3_000)]), 0, "a backlog that drains slowly");
         assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_200, 2, 5_000), (6_400, 2, 5_000)]), 5_000);
+        assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_200, 3, 5_000), (6_400, 2, 5_000)]), 5_000, "one steady node is enough");
     }
 
     #[test]
