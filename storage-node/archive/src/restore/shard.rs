@@ -34,12 +34,12 @@ impl Scope<'_> {
         self.check_added()?;
         let pieces = self.pieces();
         let base = self.base(&pieces)?;
-        if base.is_none() {
-            self.check_freed()?;
-        }
         let start = base.as_ref().map_or(self.start(), |(_, document)| document.at);
         let (mut steps, torn) = contiguous(&pieces, start.index);
         let reached = steps.last().map_or(start.index, |step| step.to);
+        if base.is_none() {
+            self.check_freed(reached)?;
+        }
         let cut = match self.cut(&pieces, start, &mut steps) {
             Ok(Ok(cut)) => cut,
             Ok(Err(need)) => return Ok(Err(need)),
@@ -253,15 +253,15 @@ impl Scope<'_> {
     }
 
     /// Of an expired incarnation only the origin of its child is left. That bears a time above the floor if clocks were set back.
-    fn check_freed(&self) -> Result<(), PlanError> {
+    fn check_freed(&self, reached: u64) -> Result<(), PlanError> {
         let is_expired = |at: &ParentReference| self.survey.incarnations.get(at).is_some_and(IncarnationSurvey::is_expired);
         let continues_expired = |stretch: &Stretch| stretch.origin.is_some() && stretch.parent.as_ref().is_some_and(is_expired);
         let Some(child) = self.past.iter().rposition(continues_expired) else { return Ok(()) };
         // A later restore may have gone back before that origin.
         let origins = self.past[child..].iter().filter_map(|stretch| stretch.origin);
-        match (self.target, origins.map(|origin| origin.cut.hlc.millis()).min()) {
-            (&Target::Time(target_ms), Some(earliest_ms)) if target_ms < earliest_ms => {
-                Err(PlanError::TooEarly { shard: self.shard, earliest_ms, target_ms })
+        match (self.target, origins.map(|origin| origin.cut).min_by_key(|cut| cut.hlc)) {
+            (&Target::Time(target_ms), Some(earliest)) if target_ms < earliest.hlc.millis() && reached < earliest.index => {
+                Err(PlanError::TooEarly { shard: self.shard, earliest_ms: earliest.hlc.millis(), target_ms })
             }
             _ => Ok(()),
         }
