@@ -326,6 +326,9 @@ pub const EXPIRY_AHEAD_BYTES_MAX: usize = 4 << 20;
 /// Records that one prefetch reads for the next expiry steps.
 pub const EXPIRY_PREFETCH_RECORDS: usize = 1_000;
 
+/// The same while steps do not wait for each other's commits.
+pub const EXPIRY_AHEAD_PREFETCH_RECORDS_MAX: usize = 10 * EXPIRY_STEP_RECORDS_MAX;
+
 /// Jobs that share these records, since each may be a disk read.
 pub const EXPIRY_PREFETCH_JOBS: usize = 4;
 

@@ -155,7 +155,7 @@ impl<T> Replica<T> {
             .idle
             .extend(result.answers.drain(..).map(|(token, reply, deadline_ms)| (token, cross_shard::stamped(reply, last), deadline_ms)));
         if result.needs_entry() {
-            self.writes.expiry.note_written(result.bytes);
+            self.writes.expiry.note_written(&result.effects);
             return self.propose_round(cx, round, result);
         }
         let after = self.writes.last_place.filter(|place| self.writes.pending.contains_key(&place.index));

@@ -41,6 +41,8 @@ pub(crate) struct Expiry {
     owed_records: usize,
     /// The bytes of effects for which steps may go ahead. Only clients earn them, so they keep their turn.
     ahead_bytes: usize,
+    /// Whether a prefetch has begun since the last step.
+    has_prefetched: bool,
     /// Whether clients have sent commands to the shard since the last tick.
     has_clients: bool,
     /// The ticks for which it still yields to the clients of its loop.
@@ -86,14 +88,27 @@ impl Expiry {
         }
     }
 
-    /// Effects of clients are proposed. Their removal may take somewhat more bytes, with the entries of the index and the notes of a stream.
-    pub(super) fn note_written(&mut self, bytes: usize) {
-        self.ahead_bytes = if self.is_outrun() { (self.ahead_bytes + 2 * bytes).min(limits::EXPIRY_AHEAD_BYTES_MAX) } else { 0 };
+    /// Effects of clients are proposed. Their removal takes their keys, and as much again at most for the index and the notes of a stream.
+    pub(super) fn note_written(&mut self, effects: &[Effect]) {
+        let removal = |effect: &Effect| if let Effect::Put { value, .. } = effect { effect.size() - value.len() } else { 0 };
+        self.ahead_bytes = match self.is_outrun() {
+            true => (self.ahead_bytes + 2 * effects.iter().map(removal).sum::<usize>()).min(limits::EXPIRY_AHEAD_BYTES_MAX),
+            false => 0,
+        };
     }
 
     /// A step has come to these effects. None goes ahead of one that has done nothing.
     pub(super) fn note_step(&mut self, effects: &[Effect]) {
+        self.has_prefetched = false;
         self.ahead_bytes = if effects.is_empty() { 0 } else { self.ahead_bytes.saturating_sub(effects.iter().map(Effect::size).sum()) };
+    }
+
+    /// A step waits for the disk. A prefetch sees no unapplied steps, so it may read only what they remove: then the next one awaits their commit.
+    fn note_prefetch(&mut self) {
+        if std::mem::replace(&mut self.has_prefetched, true) {
+            self.ahead_bytes = 0;
+        }
+        self.charge(limits::EXPIRY_STEP_RECORDS, 0);
     }
 
     /// A command has come.
@@ -132,7 +147,8 @@ impl Expiry {
         if self.is_yielding() {
             return vec![step.clone()];
         }
-        let records_max = limits::EXPIRY_PREFETCH_RECORDS.max(step.records_max);
+        let ahead = if self.may_go_ahead() { self.owed_records.min(limits::EXPIRY_AHEAD_PREFETCH_RECORDS_MAX) } else { 0 };
+        let records_max = limits::EXPIRY_PREFETCH_RECORDS.max(step.records_max).max(ahead);
         Work { records_max, ..step.clone() }.split(limits::EXPIRY_PREFETCH_JOBS).collect()
     }
 
@@ -235,7 +251,7 @@ impl<T> Replica<T> {
                 step.next_due_ms.is_some_and(|due_ms| due_ms <= self.writes.expiry.step_ms(cx.env.now_ms))
             }
             None if self.writes.prefetches.is_running(Purpose::Expiry) => {
-                self.writes.expiry.charge(limits::EXPIRY_STEP_RECORDS, 0);
+                self.writes.expiry.note_prefetch();
                 true
             }
             // A restore may take long to fetch the file that the step needs, and a bad block stays. Any other obstacle passes soon.

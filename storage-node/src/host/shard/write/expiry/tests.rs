@@ -7,8 +7,9 @@ use crate::{
     },
 };
 use bytes::Bytes;
+use std::ops::ControlFlow;
 use strata_engine::tablet::{TabletChange, TabletFamily};
-use strata_kv::Reply;
+use strata_kv::{Family, Reply};
 
 const RECORDS: usize = 2_000;
 
@@ -60,20 +61,24 @@ struct Commit {
     keys: usize,
     index: u64,
     replies: usize,
+    prefetches: usize,
 }
 
 /// Sends some commands in each of 40 ticks.
-fn with_slow_commits(leader: &mut Leader, lines: impl Fn(usize) -> Vec<String>) -> Vec<Commit> {
+fn with_slow_commits(leader: &mut Leader, mut lines: impl FnMut(usize) -> Vec<String>) -> Vec<Commit> {
     let mut written = Vec::new();
     let tick = |number| {
         leader.now_ms += 50;
-        let (now, mut replies) = (Moment { monotonic_ms: leader.now_ms, wall_ms: leader.now_ms }, 0);
+        let (now, mut replies, mut prefetches) = (Moment { monotonic_ms: leader.now_ms, wall_ms: leader.now_ms }, 0, 0);
         let commands = Event::Commands(lines(number).iter().map(|line| command(line, 0)).collect());
         let mut events: Vec<_> = written.drain(..).chain([Event::Tick, commands]).collect();
         while !events.is_empty() || leader.host.first_loop().has_work() {
             for effect in leader.host.turn(now, std::mem::take(&mut events)) {
                 match effect {
-                    Effect::Prefetch(job) => events.push(Event::Prefetched(Box::new(job.perform(|| now.monotonic_ms)))),
+                    Effect::Prefetch(job) => {
+                        prefetches += 1;
+                        events.push(Event::Prefetched(Box::new(job.perform(|| now.monotonic_ms))));
+                    }
                     Effect::WriteLog { batch, id } => {
                         leader.host.env().log.writable().write(batch).expect("memory takes it");
                         written.push(Event::LogWritten(id));
@@ -84,7 +89,7 @@ fn with_slow_commits(leader: &mut Leader, lines: impl Fn(usize) -> Vec<String>) 
             }
         }
         let applied = &leader.host.first_loop().replicas.values().next().expect("it has a shard").applied;
-        Commit { keys: applied.counts.total().keys as usize, index: applied.index, replies }
+        Commit { keys: applied.counts.total().keys as usize, index: applied.index, replies, prefetches }
     };
     (0..40).map(tick).collect()
 }
@@ -96,6 +101,35 @@ fn the_backlog_stays_bounded_while_clients_add_several_steps_for_each_commit() {
     let largest = |commits: &[Commit]| commits.iter().map(|commit| commit.keys).max();
     assert!(largest(&commits[25..]) <= largest(&commits[..25]), "{commits:?}");
     assert!(commits[1..].iter().all(|commit| commit.replies == KEYS), "{commits:?}");
+}
+
+#[test]
+fn rows_on_the_disk_go_as_fast_as_clients_write_and_delete_them() {
+    let (mut leader, mut rows) = (Leader::new(), Vec::new());
+    let tablet = leader.host.first_loop().replicas.values().find_map(|replica| replica.tablet.clone()).expect("it has a shard");
+    let commits = with_slow_commits(&mut leader, |tick| {
+        tablet.flush().expect("it flushes");
+        let mut count = 0;
+        let mut visit = |_: &[u8], _: &[u8]| {
+            count += 1;
+            ControlFlow::Continue(())
+        };
+        tablet.scan(TabletFamily::Data, &[], &[0xff], &mut visit).expect("it is readable");
+        rows.push(count);
+        let add = |part| (0..100).fold(format!("SADD set{tick}"), |line, member| format!("{line} {part}-{member}"));
+        (0..50).map(add).chain(tick.checked_sub(3).map(|old| format!("DEL set{old}"))).collect()
+    });
+    assert!(rows[25..].iter().max() <= rows[..25].iter().max() && rows[39] >= 10_000, "{rows:?}");
+    assert!(commits.iter().all(|commit| commit.prefetches <= 40), "{commits:?}");
+}
+
+#[test]
+fn a_long_value_lets_no_steps_go_ahead_of_each_other() {
+    let mut expiry = Expiry { is_active: true, owed_records: 1_000_000, ..Expiry::default() };
+    expiry.note_written(&[strata_kv::Effect::Put { family: Family::Meta, key: "key".into(), value: vec![0; 1 << 20].into() }]);
+    assert!(expiry.may_go_ahead());
+    expiry.note_step(&vec![strata_kv::Effect::Delete { family: Family::Data, key: "row".into() }; 100]);
+    assert!(!expiry.may_go_ahead());
 }
 
 #[test]

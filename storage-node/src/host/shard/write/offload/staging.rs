@@ -12,7 +12,7 @@ use crate::{
     limits,
 };
 use strata_base::planted::{Mistake, planted};
-use strata_kv::{Effect, Evaluation};
+use strata_kv::Evaluation;
 
 /// A write whose staged entries are on their way.
 pub(crate) struct Staged<T> {
@@ -46,7 +46,7 @@ impl<T> Replica<T> {
             // Every entry has an HLC of its own, behind the ids of the command: no successor gives these out again.
             self.writes.hlc = self.writes.hlc.max(staged.found.evaluation.hlc).next(cx.env.now_ms);
             let (round, hlc) = (self.writes.overlay.begin_round(), self.writes.hlc);
-            self.writes.expiry.note_written(effects.iter().map(Effect::size).sum());
+            self.writes.expiry.note_written(&effects);
             self.propose_maintenance(cx, round, hlc, Evaluation { effects, ..Evaluation::default() });
             staged.in_flight.push(self.writes.last_proposed());
         }
