@@ -162,8 +162,9 @@ impl ClusterClock {
 
     /// For a node that leads nothing: time that is far from that of the others is set, since slewing would take ten times as long as it is off.
     pub fn step(&mut self, now: Moment) {
-        if !self.is_in_time(now) && !self.may_be_misled(now) {
-            (self.offset_ms, self.slewed_at, self.last_ms) = (self.agreed(now), now.monotonic_ms, 0);
+        let goal = self.agreed(now).max(self.earliest_confirmed(now));
+        if !is_near(goal, self.offset_ms) {
+            (self.offset_ms, self.slewed_at, self.last_ms) = (goal, now.monotonic_ms, 0);
             self.steps += 1;
         }
     }
@@ -187,13 +188,13 @@ impl ClusterClock {
         self.is_agreed
     }
 
-    /// Whether this time may only seem ahead. A message that has waited in a network or an inbox tells an old time, and its sender may be gone.
+    /// The lowest offset to go back to. A message that has waited in a network or an inbox tells an old time, and its sender may be gone.
     /// A node that has just started trusts it all the same, since it must correct a wrong clock before it serves.
-    fn may_be_misled(&self, now: Moment) -> bool {
+    fn earliest_confirmed(&self, now: Moment) -> i64 {
         let is_steady = |store: &StoreId, at: u64| self.steady.get(store).is_some_and(|(_, since)| at >= since + STEADY_MILLIS);
         let steady = self.times.iter().filter(|(store, (_, at))| is_fresh(now, *at) && is_steady(store, *at));
         let confirmed = median(steady.map(|(_, (sample, _))| *sample).chain([self.offset_ms]).collect());
-        self.is_agreed && self.agreed(now) < self.offset_ms && is_near(confirmed, self.offset_ms)
+        if self.is_agreed { confirmed.min(self.offset_ms) } else { i64::MIN }
     }
 
     /// Whether nobody is heard any more.
@@ -412,6 +413,8 @@ mod tests {
         assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_200, 2, 4_000), (6_400, 2, 3_000)]), 0, "a backlog that drains slowly");
         assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_200, 2, 5_000), (6_400, 2, 5_000)]), 5_000);
         assert_eq!(set_back_ms(&[(6_000, 2, 5_000), (6_200, 3, 5_000), (6_400, 2, 5_000)]), 5_000, "one steady node is enough");
+        let steady_and_late = [(6_000, 2, 600), (6_200, 2, 600), (6_400, 2, 600), (6_400, 3, 5_000), (6_400, 4, 5_000), (6_400, 5, 5_000)];
+        assert_eq!(set_back_ms(&steady_and_late), 600, "no further than the steady node");
     }
 
     #[test]
