@@ -41,8 +41,8 @@ pub(crate) struct Expiry {
     owed_records: usize,
     /// The bytes of effects for which steps may go ahead. Only clients earn them, so they keep their turn.
     ahead_bytes: usize,
-    /// Whether a prefetch has begun since the last step.
-    has_prefetched: bool,
+    /// The prefetches that have begun since the last step.
+    misses: u8,
     /// Whether clients have sent commands to the shard since the last tick.
     has_clients: bool,
     /// The ticks for which it still yields to the clients of its loop.
@@ -99,15 +99,13 @@ impl Expiry {
 
     /// A step has come to these effects. None goes ahead of one that has done nothing.
     pub(super) fn note_step(&mut self, effects: &[Effect]) {
-        self.has_prefetched = false;
+        self.misses = 0;
         self.ahead_bytes = if effects.is_empty() { 0 } else { self.ahead_bytes.saturating_sub(effects.iter().map(Effect::size).sum()) };
     }
 
     /// A step waits for the disk. A prefetch sees no unapplied steps, so it may read only what they remove: then the next one awaits their commit.
     fn note_prefetch(&mut self) {
-        if std::mem::replace(&mut self.has_prefetched, true) {
-            self.ahead_bytes = 0;
-        }
+        self.misses = self.misses.saturating_add(1);
         self.charge(limits::EXPIRY_STEP_RECORDS, 0);
     }
 
@@ -154,7 +152,7 @@ impl Expiry {
 
     /// Whether the next step may begin, given the applied index.
     pub(super) fn may_step(&self, applied: u64) -> bool {
-        let has_turn = applied >= self.last_index || self.may_go_ahead();
+        let has_turn = applied >= self.last_index || (self.may_go_ahead() && self.misses <= 1);
         self.is_active && has_turn && (self.records_left > 0 || self.owed_records >= limits::EXPIRY_STEP_RECORDS)
     }
 

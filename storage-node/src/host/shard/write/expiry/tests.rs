@@ -124,6 +124,17 @@ fn rows_on_the_disk_go_as_fast_as_clients_write_and_delete_them() {
 }
 
 #[test]
+fn a_step_that_misses_twice_awaits_the_commit_though_clients_go_on() {
+    let mut expiry = Expiry { is_active: true, owed_records: 1_000_000, last_index: 2, ..Expiry::default() };
+    let turns_after_misses = [(); 2].map(|()| {
+        expiry.note_prefetch();
+        expiry.note_written(&[strata_kv::Effect::Put { family: Family::Meta, key: "key".into(), value: "value".into() }]);
+        expiry.may_step(1)
+    });
+    assert_eq!((turns_after_misses, expiry.may_step(2)), ([true, false], true));
+}
+
+#[test]
 fn a_long_value_lets_no_steps_go_ahead_of_each_other() {
     let mut expiry = Expiry { is_active: true, owed_records: 1_000_000, ..Expiry::default() };
     expiry.note_written(&[strata_kv::Effect::Put { family: Family::Meta, key: "key".into(), value: vec![0; 1 << 20].into() }]);
