@@ -22,6 +22,7 @@ use strata_kv::{
     Reply,
     command::{self, Call},
     connection::session::{Port, Session},
+    limits,
     testing::FixedNode,
 };
 use world::{Crash, Options, World};
@@ -61,6 +62,11 @@ fn troubled(seed: u64) -> Options {
     Options { seed, clients: 5, operations: 12, keys: 6, has_faults: true, ..Options::default() }
 }
 
+/// Operations follow each other in other shards while a write waits for the log of the first one.
+fn stalled(seed: u64) -> Options {
+    Options { seed, clients: 8, operations: 1, pause_ms: 12, keys: 3, stall_ms: 100, ..Options::default() }
+}
+
 #[test]
 fn transactions_are_strictly_serializable_amid_faults() {
     let (mut committed, mut unknown, mut recovered) = (0, 0, 0);
@@ -74,9 +80,32 @@ fn transactions_are_strictly_serializable_amid_faults() {
 }
 
 #[test]
+fn transactions_are_strictly_serializable_beside_a_slow_log() {
+    for seed in 0..1_000 {
+        let world = play(stalled(seed)).unwrap_or_else(|problem| panic!("seed {seed}: {problem}"));
+        assert!(world.history.iter().all(|operation| matches!(operation.fate, Fate::Done { .. })), "seed {seed}: {:?}", world.history);
+    }
+}
+
+#[test]
+fn holds_do_not_lapse_while_their_answers_wait_for_a_log() {
+    let mut waited = 0;
+    for seed in 0..200 {
+        let world = play(Options { clients: 2, stall_ms: limits::HOLD_MILLIS + 300, ..stalled(seed) }).expect("all is well");
+        let [first, second] = &world.history[..] else { panic!("there are two operations") };
+        if first.reads.is_empty() && first.appends == [0] && second.reads.len() > 1 && second.reads.contains(&0) {
+            assert!(matches!(second.fate, Fate::Done { .. }) && second.attempts == 1, "seed {seed}: {second:?}");
+            waited += 1;
+        }
+    }
+    assert!(waited > 0, "no transaction has read a write that was stalled");
+}
+
+#[test]
 fn each_rule_of_a_leader_is_needed() {
     for mutant in Mutant::ALL {
-        let problem = (0..200).find_map(|seed| play(Options { mutant: Some(mutant), ..troubled(seed) }).err());
+        let mut runs = (0..200).map(troubled).chain((0..1_000).map(stalled));
+        let problem = runs.find_map(|options| play(Options { mutant: Some(mutant), ..options }).err());
         assert!(problem.is_some(), "no seed notices {mutant:?}");
     }
 }

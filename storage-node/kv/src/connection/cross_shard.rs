@@ -14,6 +14,7 @@
 //! lapse, and a leader that has an old row runs [the rest of the machine](Coordinator::recover).
 //!
 //! - **Strictly serializable.** Nothing is released before everything is held. Even an open hold stops reads, since other shards may have released.
+//!   For the same reason a Hold is answered only once all that it has read is applied, so that no later read misses it.
 //! - **No deadlock.** The first attempt waits for nobody. Later ones take the shards in the order of their slots, and wait [in line](Waiters).
 //! - **Safety needs no clock.** An intent aborts only once the anchor has neither a commit row nor the hold, and Decide needs that hold.
 //! - **A cut at one HLC is consistent.** The HLCs of entries rise from all that was read to Decide, and from Prepare to Decide, Resolve
@@ -27,7 +28,7 @@
 //! 1. It [loads](crate::view::holds::Holds::load) the holds before it serves, and evaluates every command [with them](crate::View::with_holds).
 //! 2. It gives a request an HLC above [`Request::after`], or the request fails. It never gives out an HLC that a hold has taken.
 //! 3. An answer that [needs a quorum](needs_quorum) waits until all that was evaluated is applied and the leadership is confirmed. It is
-//!    [stamped] with the HLC of the last entry.
+//!    [stamped] with the HLC of the last entry. One that [needs a tick](crate::Evaluation::needs_tick) makes its round an entry, and waits for that.
 //! 4. It tells a repeated Decide from the original by a retry mark.
 //! 5. It checks the [tickets](crate::connection::watches::Tickets::hold_for) of a Hold's call, as for any transaction.
 //! 6. After a release, its expiry steps go back to the entries that they have passed over, and to those that the stored effects add.

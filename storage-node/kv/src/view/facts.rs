@@ -135,8 +135,8 @@ pub struct Evaluation {
     pub effects: Vec<Effect>,
     /// The last HLC that the command took, for itself or for an id. The commands that follow take later ones.
     pub hlc: Hlc,
-    /// Whether the reply took a key for expired that a leader with an older clock would still show. It may go out only after an entry
-    /// with an HLC of at least this view's was applied.
+    /// Whether the reply took a key for expired that a leader with an older clock would still show, or is that of a Hold which has read an
+    /// unapplied write. It may go out only after an entry with an HLC of at least this view's was applied.
     pub needs_tick: bool,
     /// The last millisecond in which it would have read the same, if its keys stay as they are. None if time does not matter, and 0 if it has
     /// counted all keys.

@@ -8,7 +8,10 @@ use super::{
 };
 use crate::{
     Effect, ErrorReply, Failure, Family, ReadError,
-    format::{record::Prefix, slab},
+    format::{
+        record::{self, Prefix},
+        slab,
+    },
     limits,
     protocol::publication::Publication,
 };
@@ -139,7 +142,7 @@ impl<'a> View<'a> {
     }
 
     /// Runs `evaluate` in private, behind the calls of an `earlier` hold. Returns its result with a hold on all keys that any of them has
-    /// looked up. The view keeps no effect.
+    /// looked up. The view keeps no effect. It [needs a tick](super::Evaluation::needs_tick) if they have seen what a read by lease may not see yet.
     pub(crate) fn reserve_keys<R>(
         &mut self,
         is_shared: bool,
@@ -156,7 +159,6 @@ impl<'a> View<'a> {
             reservation.keys = hold.keys.iter().cloned().zip(draft.held_since_ms.iter().copied()).collect();
             reservation.first_expiry_ms.set(draft.valid_until_ms);
             self.write_reserved(draft.effects.iter().cloned(), draft.told.iter().cloned());
-            self.require_tick_for(draft);
         }
         self.access.reservation = Some(Box::new(reservation));
         let result = evaluate(self).inspect_err(|_| self.undo());
@@ -166,16 +168,25 @@ impl<'a> View<'a> {
         let (effects, told) = self.take_effects();
         let is_on_held_key = |effect: &Effect| record_of(effect).is_none_or(|key| keys.contains_key(key));
         assert!(effects.iter().all(is_on_held_key), "a call that may span shards writes only records that it has looked up");
+        if self.has_unapplied_write(keys.keys()) {
+            self.needs_tick.set(true);
+        }
         keys.extend(effects.iter().filter_map(slabs_of).map(|marker| (marker, 0)));
         // Readers pass a shared hold, and may see a key expire that this transaction has seen alive.
         let valid_until_ms = if is_shared { first_expiry_ms.get() } else { u64::MAX };
         let (keys, held_since_ms): (Vec<Bytes>, Vec<u64>) = keys.into_iter().unzip();
-        let draft = Draft { permit, effects, told, needs_tick: self.needs_tick.take(), valid_until_ms, held_since_ms };
+        let draft = Draft { permit, effects, told, valid_until_ms, held_since_ms };
         let bytes = size_of_hold(&keys, &draft);
         if bytes > if draft.has_effects() { self.facts.effect_bytes_max } else { limits::HELD_BYTES_MAX } {
             return Err(TOO_LARGE.into());
         }
         Ok((result, Hold { keys: keys.into(), is_shared, bytes, stage: Stage::Open(Arc::new(draft)) }))
+    }
+
+    /// Whether the overlay changes the record or the lock of any of these keys. Whoever changes a payload writes its record, too.
+    fn has_unapplied_write<'k>(&self, mut meta_keys: impl Iterator<Item = &'k Bytes>) -> bool {
+        let is_changed = |key: &[u8]| self.overlay.changes(Family::Meta, key);
+        !self.overlay.is_empty() && meta_keys.any(|key| is_changed(key) || is_changed(&record::lock_key(key)))
     }
 
     /// Takes back what the command has written. The ids of its payloads stay taken.
@@ -197,11 +208,6 @@ impl<'a> View<'a> {
             self.effects.push(effect);
         }
         self.told.extend(told);
-    }
-
-    /// The answer makes the reads of a draft count. If they took a key for expired, it [needs a tick](super::Evaluation::needs_tick).
-    pub(crate) fn require_tick_for(&mut self, draft: &Draft) {
-        self.needs_tick.set(self.needs_tick.get() || draft.needs_tick);
     }
 
     /// A Hold that does not wait has met another one.

@@ -31,8 +31,6 @@ pub(crate) struct Draft {
     pub(crate) permit: Permit,
     pub(crate) effects: Vec<Effect>,
     pub(crate) told: Vec<Publication>,
-    /// See [`Evaluation::needs_tick`](super::Evaluation::needs_tick).
-    pub(crate) needs_tick: bool,
     /// The last millisecond in which the calls would still read the same.
     pub(crate) valid_until_ms: u64,
     /// When each key of the hold was taken, in milliseconds since the Unix epoch.

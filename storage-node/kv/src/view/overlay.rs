@@ -212,6 +212,11 @@ impl Overlay {
         self.changes[family as usize].get(key).map(|change| change.value.as_ref())
     }
 
+    /// Whether anything proposed writes or removes a key.
+    pub(crate) fn changes(&self, family: Family, key: &[u8]) -> bool {
+        self.proposed(family, key).is_some() || self.hides(family, key)
+    }
+
     /// The counts of a database once everything proposed is applied, given those of the last applied entry.
     pub fn counts(&self, database: u8, applied: Counts) -> Counts {
         self.counted.iter().filter(|change| change.database == database).fold(applied, |counts, change| {

@@ -142,8 +142,32 @@ fn a_reader_that_has_seen_a_key_expire_waits_for_an_entry() {
     leader.shard.facts.applied = leader.shard.hlc;
     leader.pass(11);
     let (permit, replies) = leader.hold(1, &["GET a"]);
-    assert_eq!((replies, leader.last.needs_tick), (vec![Reply::Null], false));
-    assert!(matches!(leader.request(1, Step::Release { permit }), Ok(Answer::Done(_))) && leader.last.needs_tick);
+    assert_eq!((replies, leader.last.needs_tick), (vec![Reply::Null], true));
+    assert!(matches!(leader.request(1, Step::Release { permit }), Ok(Answer::Done(_))) && !leader.last.needs_tick);
+}
+
+#[test]
+fn a_hold_waits_for_an_entry_only_if_it_has_read_an_unapplied_write() {
+    let waits = |unapplied: &str, line: &str| {
+        let (leader, mut overlay) = (Leader::with(&["SET a 1", "HSET h f 1"]), Overlay::default());
+        let (tablet, facts) = (&leader.shard.tablet, leader.shard.facts);
+        let mut view = View::with_facts(tablet, &mut overlay, leader.shard.hlc.next(0), facts);
+        parse(unapplied).try_evaluate(&mut view).expect("it is taken");
+        let hlc = view.finish().hlc.next(0);
+        let call = Arc::new(transaction(None, &[line]));
+        let step = Step::Hold { is_shared: !call.spec.is_write(), call, waits: false, permit: None };
+        let mut view = View::with_facts(tablet, &mut overlay, hlc, facts);
+        let answer = cross_shard::evaluate(&Request { id: TransactionId(1), slot: 0, after: Hlc::ZERO, step }, &mut view);
+        assert!(matches!(answer, Ok(Answer::Held { .. })), "{line} after {unapplied} gave {answer:?}");
+        view.finish().needs_tick
+    };
+    let read = [("SET a 2", "GET a"), ("DEL a", "GET a"), ("HSET h f 2", "HGET h f"), ("FLUSHALL", "GET a"), ("SET a 2", "INCR a")];
+    for (unapplied, line) in read.into_iter().chain([("LOCK a me 100", "INCR a")]) {
+        assert!(waits(unapplied, line), "{line} after {unapplied}");
+    }
+    for (unapplied, line) in [("SET b 2", "GET a"), ("SET b 2", "INCR a"), ("GET a", "INCR a")] {
+        assert!(!waits(unapplied, line), "{line} after {unapplied}");
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! A shard of the model: a committed log with its tablet, and a leader that evaluates ahead of it.
 
+use bytes::Bytes;
 use fastrand::Rng;
 use std::{collections::VecDeque, sync::Arc};
 use strata_base::{FeatureLevel, Hlc, SlotRange};
@@ -7,7 +8,7 @@ use strata_kv::{
     Effect, Facts, Failure, Overlay, ReadError, Reply, RequestId, Round, View,
     command::Call,
     connection::cross_shard::{self, Answer, Claim, Outcome, Place, Request, Step, Waiters},
-    format::entry::Entry,
+    format::{entry::Entry, record},
     testing::MapStore,
     view::holds::{Holds, Orphan},
 };
@@ -19,6 +20,7 @@ pub const COUNT: usize = 3;
 pub enum Mutant {
     ServesBeforeIntentsLoad,
     ReadsIgnoreHolds,
+    HoldWithoutTick,
     InquiryWithoutBarrier,
     ReleaseWithoutBarrier,
     PrepareAnsweredOnReceipt,
@@ -30,9 +32,10 @@ pub enum Mutant {
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 10] = [
+    pub const ALL: [Mutant; 11] = [
         Mutant::ServesBeforeIntentsLoad,
         Mutant::ReadsIgnoreHolds,
+        Mutant::HoldWithoutTick,
         Mutant::InquiryWithoutBarrier,
         Mutant::ReleaseWithoutBarrier,
         Mutant::PrepareAnsweredOnReceipt,
@@ -73,6 +76,8 @@ struct Proposal {
     round: Round,
     entry: Entry,
     replies: Replies,
+    /// The keys of the holds whose effects it has.
+    released: Vec<Bytes>,
 }
 
 pub struct Shard {
@@ -116,6 +121,16 @@ impl Shard {
         self.wake(now_ms, rng);
     }
 
+    /// A leader that knows that it leads answers a read of one key from its tablet, unless a transaction keeps the key from readers.
+    pub fn read_by_lease(&self, message: &Message) -> Option<Reply> {
+        let Body::Plain(call) = &message.body else { return None };
+        let key = record::meta_key(&call.arguments[1]);
+        let is_held =
+            self.holds.blocks(&key, true) || self.proposed.iter().chain([&self.open]).any(|proposal| proposal.released.contains(&key));
+        let is_clear = !is_held || self.mutant == Some(Mutant::ReadsIgnoreHolds);
+        (is_clear && !call.spec.is_write()).then(|| call.evaluate(&mut View::new(&self.tablet, &mut Overlay::default(), self.hlc)))
+    }
+
     /// Ends what has waited too long, and returns the rows that need a recovery.
     pub fn tick(&mut self, now_ms: u64, rng: &mut Rng) -> Vec<Orphan> {
         self.holds.lapse(now_ms).iter().for_each(|held| self.waiters.note_released(&held.keys));
@@ -138,7 +153,7 @@ impl Shard {
 
     /// A quorum has the oldest proposal. Returns whether there was one.
     pub fn commit(&mut self) -> bool {
-        let Some(Proposal { round, entry, replies }) = self.proposed.pop_front() else { return false };
+        let Some(Proposal { round, entry, replies, .. }) = self.proposed.pop_front() else { return false };
         entry.effects.iter().for_each(|effect| self.tablet.apply(effect));
         self.overlay.applied(round);
         self.log.extend((!entry.effects.is_empty()).then_some(entry));
@@ -200,11 +215,13 @@ impl Shard {
         };
         let evaluation = view.finish();
         self.hlc = evaluation.hlc;
-        if !evaluation.effects.is_empty() {
+        let has_effects = !evaluation.effects.is_empty();
+        if has_effects || (evaluation.needs_tick && self.mutant != Some(Mutant::HoldWithoutTick)) {
             self.open.entry.effects.extend([Effect::Command { hlc }].into_iter().chain(evaluation.effects).chain(mark));
         }
         let released = evaluation.holds.and_then(|change| self.holds.apply(*change, now_ms).released);
         released.iter().for_each(|held| self.waiters.note_released(&held.keys));
+        self.open.released.extend(released.iter().filter(|_| has_effects).flat_map(|held| held.keys.iter().cloned()));
         Ok(heard)
     }
 
@@ -223,7 +240,7 @@ impl Shard {
             Step::Decide { .. } if has_effects => Mutant::DecideAnsweredOnReceipt,
             Step::Decide { .. } if *answer == Answer::Aborted => Mutant::RefusalWithoutBarrier,
             Step::Resolve => Mutant::ResolveAnsweredOnReceipt,
-            _ => return needs_quorum,
+            _ => return needs_quorum || has_effects,
         };
         needs_quorum && self.mutant != Some(skipping_mutant)
     }

@@ -27,6 +27,8 @@ use strata_kv::{
 const ROUND_MILLIS: u64 = 1_500;
 const OPERATION_MILLIS: u64 = 5_000;
 
+const BEGIN_MS: u64 = 1_000_000;
+
 /// After this time without faults and clients, nothing may be held.
 const REST_MILLIS: u64 = 3_000;
 
@@ -45,10 +47,14 @@ pub struct Options {
     pub clients: usize,
     /// Of each client.
     pub operations: usize,
+    /// The least time between the beginnings of two operations.
+    pub pause_ms: u64,
     /// They lie in the shards in turn.
     pub keys: usize,
     pub writes_all_keys: bool,
     pub has_faults: bool,
+    /// The first shard commits nothing for so long. The kinds of operations then come in any order.
+    pub stall_ms: u64,
     pub crash: Option<Crash>,
     pub mutant: Option<Mutant>,
 }
@@ -114,15 +120,16 @@ impl World {
         let shards: Vec<Shard> = SLOTS.iter().copied().map(new_shard).collect();
         let (keys, deposed) = ((0..options.keys).map(key).collect(), shards.iter().map(|_| None).collect());
         let (history, packets, drivers) = Default::default();
-        World { history, steps: 0, recoveries: 0, options, rng, now_ms: 1_000_000, keys, shards, deposed, packets, drivers, serial: 0 }
+        World { history, steps: 0, recoveries: 0, options, rng, now_ms: BEGIN_MS, keys, shards, deposed, packets, drivers, serial: 0 }
     }
 
     /// Until all operations have ended.
     pub fn run(&mut self) -> Result<(), String> {
         loop {
             let running = self.drivers.values().filter(|driver| driver.task.is_some()).count();
+            let is_due = self.history.last().is_none_or(|last| self.now_ms >= last.begun_ms + self.options.pause_ms);
             match self.history.len() < self.options.clients * self.options.operations {
-                true if running < self.options.clients => self.begin_operation(),
+                true if running < self.options.clients && is_due => self.begin_operation(),
                 false if running == 0 => return Ok(()),
                 _ => self.tick()?,
             }
@@ -182,11 +189,12 @@ impl World {
 
     fn begin_operation(&mut self) {
         let (number, rng, all) = (self.history.len(), &mut self.rng, 0..self.keys.len());
+        let kind = if self.options.stall_ms > 0 { rng.usize(..4) } else { number % 6 };
         let mut some = |count: std::ops::RangeInclusive<usize>| {
             let count = rng.usize(count);
             rng.choose_multiple(all.clone(), count)
         };
-        let (reads, appends) = match number % 6 {
+        let (reads, appends) = match kind {
             _ if self.options.writes_all_keys => (Vec::new(), Vec::from_iter(all.clone())),
             0 => (some(1..=1), Vec::new()),
             1 => (Vec::new(), some(1..=1)),
@@ -298,9 +306,15 @@ impl World {
     fn deliver(&mut self, packet: Packet) {
         match packet {
             Packet::ToShard(shard, message) => {
-                let is_stale = self.is_unlucky(5);
-                let leader = self.deposed[shard].as_mut().filter(|_| is_stale).unwrap_or(&mut self.shards[shard]);
-                leader.receive(message, self.now_ms, &mut self.rng);
+                let keeps_old_route = matches!(&message.body, Body::Request(request) if request.id.0.is_multiple_of(4));
+                let is_stale = self.is_unlucky(5) || (keeps_old_route && self.options.has_faults);
+                match (self.deposed[shard].as_mut().filter(|_| is_stale), &mut self.shards[shard]) {
+                    (Some(old), _) => old.receive(message, self.now_ms, &mut self.rng),
+                    (None, leader) => match leader.read_by_lease(&message) {
+                        Some(reply) => leader.outbox.push((message.sender, Heard::Plain(reply))),
+                        None => leader.receive(message, self.now_ms, &mut self.rng),
+                    },
+                }
             }
             Packet::ToDriver((round, nth), heard) => {
                 self.drivers.get_mut(&round).into_iter().for_each(|driver| _ = driver.heard[nth].get_or_insert(heard.clone()));
@@ -310,7 +324,8 @@ impl World {
     }
 
     fn run_shard(&mut self, shard: usize) {
-        if self.rng.bool() && self.shards[shard].commit() {
+        let is_stalled = shard == 0 && self.now_ms < BEGIN_MS + self.options.stall_ms;
+        if !is_stalled && self.rng.bool() && self.shards[shard].commit() {
             self.step();
         }
         if self.rng.bool() && self.shards[shard].propose() {

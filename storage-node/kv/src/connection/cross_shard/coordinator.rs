@@ -7,7 +7,7 @@ use crate::{
     format::intent::{Commit, TransactionId},
     view::holds::{Orphan, Permit},
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 use strata_base::{
     Hlc, SlotRange,
     planted::{Mistake, planted},
@@ -128,8 +128,14 @@ impl Coordinator {
 
     /// The requests that keep its holds alive. The driver sends them every [`limits::HOLD_RENEWAL_MILLIS`](crate::limits::HOLD_RENEWAL_MILLIS).
     pub fn renewals(&self) -> Vec<Request> {
-        let is_undecided = !matches!(self.phase, Phase::Resolve(..) | Phase::Inquire(..));
-        self.held.iter().filter(|_| is_undecided).map(|held| self.unordered(held.slot, Step::Renew)).collect()
+        let asked = match &self.phase {
+            // The answer to a Hold may wait for a slow log, and the round for its last answer.
+            Phase::Hold { plan, replies, waits } => next_parts(plan, replies.len(), *waits),
+            Phase::Resolve(..) | Phase::Inquire(..) => return Vec::new(),
+            _ => &[],
+        };
+        let slots: BTreeSet<u16> = self.held.iter().map(|held| held.slot).chain(asked.iter().map(|(slot, _)| *slot)).collect();
+        slots.into_iter().map(|slot| self.unordered(slot, Step::Renew)).collect()
     }
 
     /// The highest HLC that any shard has answered with.
@@ -232,7 +238,7 @@ impl Coordinator {
                 Err(error) => self.fail(error),
             };
         }
-        let next = plan.parts[replies.len()..].iter().take(if waits { 1 } else { usize::MAX });
+        let next = next_parts(&plan, replies.len(), waits).iter();
         let permit = |slot: u16| self.held.iter().find(|held| held.slot == slot).map(|held| held.permit);
         let step = |slot: u16, call: &Arc<Call>| Step::Hold { call: call.clone(), is_shared: self.is_shared, waits, permit: permit(slot) };
         let requests = next.map(|(slot, call)| self.unordered(*slot, step(*slot, call))).collect();
@@ -295,4 +301,9 @@ impl Coordinator {
     fn unordered(&self, slot: u16, step: Step) -> Request {
         Request { id: self.id, slot, after: Hlc::ZERO, step }
     }
+}
+
+/// The parts that one round asks for, once so many have their replies.
+fn next_parts(plan: &Plan, answered: usize, waits: bool) -> &[(u16, Arc<Call>)] {
+    &plan.parts[answered..if waits { answered + 1 } else { plan.parts.len() }]
 }

@@ -68,10 +68,7 @@ fn hold((id, permit): (TransactionId, Option<Permit>), call: &Call, is_shared: b
             (held(replies), Some(Transition::Grant(Hold { keys: [].into(), ..hold })))
         }
         Reply::Array(replies) => (held(replies), Some(Transition::Grant(hold))),
-        _ => {
-            view.require_tick_for(draft);
-            (Answer::WatchFailed, None)
-        }
+        _ => (Answer::WatchFailed, None),
     })
 }
 
@@ -82,10 +79,8 @@ fn open_hold<'a>(id: TransactionId, permit: Permit, view: &View<'a>) -> Option<(
     ((draft.permit == permit || planted(Mistake::PermitUnchecked)) && view.now_ms() <= draft.valid_until_ms).then_some((hold, draft))
 }
 
-fn release(id: TransactionId, permit: Permit, view: &mut View<'_>) -> Evaluated {
-    let Some((_, draft)) = open_hold(id, permit, view) else { return LOST };
-    view.require_tick_for(draft);
-    (Answer::Done(view.hlc()), Some(Transition::Release))
+fn release(id: TransactionId, permit: Permit, view: &View<'_>) -> Evaluated {
+    open_hold(id, permit, view).map_or(LOST, |_| (Answer::Done(view.hlc()), Some(Transition::Release)))
 }
 
 fn prepare(id: TransactionId, permit: Permit, anchor: u16, view: &mut View<'_>) -> Evaluated {
@@ -112,7 +107,6 @@ fn decide(id: TransactionId, permit: Permit, slots: &[u16], view: &mut View<'_>)
         Transition::Commit { number, slots: slots.to_vec() }
     };
     view.write_reserved(draft.effects.iter().cloned(), draft.told.iter().cloned());
-    view.require_tick_for(draft);
     (Answer::Done(view.hlc()), Some(transition))
 }
 

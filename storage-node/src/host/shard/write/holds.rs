@@ -188,3 +188,62 @@ impl<T> HoldState<T> {
         self.parked.amount()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::host::{
+        Command, Effect, Event, Moment, Outcome,
+        testing::{Leader, command},
+    };
+    use std::sync::Arc;
+    use strata_base::Hlc;
+    use strata_kv::{
+        Reply,
+        command::Call,
+        connection::{
+            cross_shard::{self, Answer, Request, Step},
+            session::{Port, Session},
+        },
+        format::intent::TransactionId,
+        testing::FixedNode,
+    };
+
+    fn hold(id: u128, line: &str) -> Command<()> {
+        let (plain, node) = (command(line, 0), FixedNode::default());
+        let mut session = Session::new(0, Port::Plain, &node);
+        command("MULTI", 0).call.answer(&mut session, &node);
+        session.take(Call::clone(&plain.call)).expect("it is queued");
+        let call = Arc::new(session.execute(&node).expect("nothing was refused").for_shard().expect("it has keys"));
+        request(id, Step::Hold { is_shared: !call.spec.is_write(), call, waits: false, permit: None })
+    }
+
+    fn request(id: u128, step: Step) -> Command<()> {
+        Command { call: Request { id: TransactionId(id), slot: 0, after: Hlc::ZERO, step }.to_call().into(), ..command("GET any", 0) }
+    }
+
+    fn read_by_hold(reply: Reply) -> Option<Vec<Reply>> {
+        if let cross_shard::Outcome::Answer(Answer::Held { replies, .. }) = cross_shard::Outcome::of(reply) { Some(replies) } else { None }
+    }
+
+    #[test]
+    fn a_hold_is_answered_once_what_it_has_read_is_committed() {
+        let mut leader = Leader::new();
+        leader.run("MSET {k}a old {k}b old");
+        let now = Moment { monotonic_ms: leader.now_ms, wall_ms: leader.now_ms };
+        let commands = vec![command("SET {k}a new", 0), hold(1, "GET {k}a"), hold(2, "GET {k}b")];
+        let (mut at_once, mut written) = (Vec::new(), None);
+        for effect in leader.host.turn(now, [Event::Commands(commands)]) {
+            match effect {
+                Effect::Done { outcome: Outcome::Reply(reply), .. } => at_once.extend(read_by_hold(reply)),
+                Effect::WriteLog { batch, id } => {
+                    leader.host.env().log.writable().write(batch).expect("memory takes it");
+                    written = Some(Event::LogWritten(id));
+                }
+                _ => {}
+            }
+        }
+        assert_eq!(at_once, [[Reply::bulk("old")]]);
+        let later: Vec<_> = leader.take(written.expect("the SET goes to the log")).into_iter().filter_map(read_by_hold).collect();
+        assert_eq!(later, [[Reply::bulk("new")]]);
+    }
+}

@@ -129,7 +129,7 @@ impl Router {
         planned.await?.map_err(Reply::Error)
     }
 
-    /// Sends a request until it has an outcome. A Hold is sent once, since its attempt should not keep other keys while it waits for a shard.
+    /// Sends a request until it has an outcome. A Hold is sent once, since its attempt should not keep other keys while it looks for a leader.
     async fn ask(&self, request: &Request) -> Outcome {
         let call = request.to_call();
         let Run::Step(kind) = call.spec.run else { unreachable!("a request is a step") };
