@@ -246,4 +246,14 @@ mod tests {
         let later: Vec<_> = leader.take(written.expect("the SET goes to the log")).into_iter().filter_map(read_by_hold).collect();
         assert_eq!(later, [[Reply::bulk("new")]]);
     }
+
+    #[test]
+    fn a_parked_command_does_not_pass_a_waiter_that_another_has_woken() {
+        let mut leader = Leader::new();
+        assert_eq!(leader.run("BLPOP list 0"), []);
+        assert_eq!(leader.take(Event::Commands(vec![hold(1, "SET list never")])).into_iter().filter_map(read_by_hold).count(), 1);
+        assert_eq!([leader.run("RPUSH list first"), leader.run("LPOP list")], [[], []]);
+        let replies = leader.take(Event::Commands(vec![request(1, Step::Abort)]));
+        assert!(replies.contains(&Reply::Array(vec![Reply::bulk("list"), Reply::bulk("first")])), "{replies:?}");
+    }
 }

@@ -129,12 +129,13 @@ fn wait<T>(replica: &mut Replica<T>, cx: &mut LoopContext<'_, T>, queued: Queued
     parked.push(Queued { parked_place: Some(place), misses: 0, ..queued });
 }
 
-/// Puts the next pipeline whose turn has come in front of the queue. The last one must have been evaluated, or this one could pass it.
+/// Puts the next pipeline whose turn has come in front of the queue. The last one must have been evaluated, and so must the blocking commands
+/// that were woken, or this one could pass them.
 pub(in crate::host::shard::write) fn wake<T>(replica: &mut Replica<T>) {
     let writes = &mut replica.writes;
     if writes.holds.parked.count > 0
         && writes.holds.is_loaded
-        && writes.queue.front().is_none_or(|next| next.parked_place.is_none())
+        && writes.queue.front().is_none_or(|next| next.parked_place.is_none() && next.woken_by.is_none())
         && let Some((room, _)) = writes.holds.parked.waiters.wake(&writes.holds.table)
     {
         writes.holds.parked.take(room).into_iter().rev().for_each(|queued| writes.push_front(queued));
