@@ -1,7 +1,7 @@
 //! `BREAKLOCK key`: ends a lock without its token, and returns its owner; nil if there is none. It is for people, after a holder has died.
 
 use super::{Keys, Run, Spec, Split};
-use crate::{Failure, Reply, View, format::record};
+use crate::{Failure, Reply, View};
 use bytes::Bytes;
 
 /// The row of BREAKLOCK.
@@ -18,8 +18,7 @@ pub static SPEC: Spec = Spec {
 };
 
 fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> {
-    let lock_key = record::lock_key(&view.keyspace().meta_key(&arguments[1]));
-    let Some(lock) = view.side(&lock_key)? else { return Ok(Reply::Null) };
+    let (lock_key, Some(lock)) = view.lock_of(&arguments[1])? else { return Ok(Reply::Null) };
     view.remove_side(lock_key, lock.expire_ms)?;
     view.note_side()?;
     Ok(Reply::Bulk(lock.bytes))

@@ -7,7 +7,7 @@ use super::{Keys, Run, Spec, Split};
 use crate::{
     ErrorReply, Failure, Reply, View,
     command::call::waiting::Timeout,
-    format::record::{self, SideKind, SideRecord},
+    format::record::{SideKind, SideRecord},
     limits,
     protocol::number,
     view::check_key,
@@ -44,11 +44,8 @@ fn evaluate(arguments: &[Bytes], view: &mut View<'_>) -> Result<Reply, Failure> 
         return Err(BAD_OWNER.into());
     }
 
-    let meta_key = view.keyspace().meta_key(key);
-    // A transaction that holds the key has looked for a lock already.
-    view.check_not_held(&meta_key)?;
-    let lock_key = record::lock_key(&meta_key);
-    let token = match view.side(&lock_key)? {
+    let (lock_key, lock) = view.lock_of(key)?;
+    let token = match lock {
         None => view.new_id().as_u64(),
         Some(lock) if lock.bytes == owner => lock.number,
         Some(_) if patience_ms.is_none() => return Ok(Reply::Null),

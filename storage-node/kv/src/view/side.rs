@@ -88,14 +88,23 @@ impl View<'_> {
         Ok(if has_none { Bytes::new() } else { Bytes::copy_from_slice(&horizon_ms.to_be_bytes()) })
     }
 
-    /// The key and the record of the lock on a client's key, if this is its token.
-    pub(crate) fn lock_of_token(&self, key: &[u8], token: &[u8]) -> Result<(Bytes, SideRecord), Failure> {
+    /// The key and the record of the lock on a client's key. A hold on the key covers it, since the transaction's writes depend on it.
+    pub(crate) fn lock_of(&mut self, key: &[u8]) -> Result<(Bytes, Option<SideRecord>), Failure> {
+        let meta_key = self.keyspace.meta_key(key);
+        self.touch(&meta_key)?;
+        let lock_key = record::lock_key(&meta_key);
+        let lock = self.side(&lock_key)?;
+        self.check_clear(&meta_key)?;
+        Ok((lock_key, lock))
+    }
+
+    /// Likewise, if this is its token.
+    pub(crate) fn lock_of_token(&mut self, key: &[u8], token: &[u8]) -> Result<(Bytes, SideRecord), Failure> {
         const NO_TOKEN: ErrorReply = ErrorReply::fixed("ERR the token is not a number: give what LOCK has returned");
         const LOST: ErrorReply = ErrorReply::fixed("LOCKLOST the lock has expired or was released: lock the key, and read it again");
         let token = number::parse_integer(token).and_then(|token| u64::try_from(token).ok()).ok_or(NO_TOKEN)?;
-        let lock_key = record::lock_key(&self.keyspace.meta_key(key));
-        let lock = self.side(&lock_key)?.filter(|lock| lock.number == token).ok_or(LOST)?;
-        Ok((lock_key, lock))
+        let (lock_key, lock) = self.lock_of(key)?;
+        Ok((lock_key, lock.filter(|lock| lock.number == token).ok_or(LOST)?))
     }
 
     /// Reads what a write to this key reads first: its record or summary, and its lock if there may be one. Returns whether there is no more

@@ -137,6 +137,20 @@ fn a_reader_begins_again_if_a_key_has_expired_under_its_hold() {
 }
 
 #[test]
+fn a_hold_covers_the_lock_that_has_refused_its_write() {
+    let mut leader = Leader::with(&[]);
+    let Ok(Reply::Bulk(token)) = leader.ask("LOCK a me 100") else { panic!("nobody has the lock") };
+    let token = String::from_utf8_lossy(&token).into_owned();
+    assert!(matches!(&leader.hold(1, &["INCR a"]).1[..], [Reply::Error(_)]));
+    for line in [format!("UNLOCK a {token}"), "BREAKLOCK a".to_owned(), format!("WITHLOCK a {token} GET {{a}}x")] {
+        assert_eq!(leader.ask(&line), held("a"), "{line}");
+        assert!(!Claim::of(&parse(&line), true).is_free_in(&leader.holds), "{line}");
+    }
+    leader.request(1, Step::Abort).expect("it is taken");
+    assert_eq!(leader.ask(&format!("UNLOCK a {token}")), Ok(Reply::OK));
+}
+
+#[test]
 fn a_reader_that_has_seen_a_key_expire_waits_for_an_entry() {
     let mut leader = Leader::with(&["SET a 1 PX 10"]);
     leader.shard.facts.applied = leader.shard.hlc;

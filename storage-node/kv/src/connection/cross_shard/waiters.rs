@@ -25,12 +25,13 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// The keys that a call names or watches.
+    /// The keys that a call names or watches, and those whose locks it shows.
     pub fn of(call: &Call, is_shared: bool) -> Claim {
         let meta_key = |database: u8, key: &[u8]| Keyspace { database, ..call.keyspace }.meta_key(key);
         let mut keys: BTreeSet<Bytes> = transaction::watched(call).map(|(database, key, _)| meta_key(database, key)).collect();
         for call in transaction::calls_of(call) {
             keys.extend(call.key_positions().map(|position| meta_key(call.keyspace.database, &call.arguments[position])));
+            keys.extend(call.locks().map(|(key, _)| meta_key(call.keyspace.database, key)));
         }
         Claim { keys, is_shared }
     }
